@@ -8,7 +8,7 @@ folder=$repository/../shared/cases
 [ -r "$folder/run.sh" ] || { echo "cases: left out: no ../shared/cases beside the repository"; exit 0; }
 cases="disk-replaced lost-volume-one segment-cut idle-clients-lock-out-peers network/few-descriptors network/unread-log
     stop-resets-clients one-disk-full clock-set-right run-at-after-an-outage backup-with-a-large-value
-    position-of-another-history network/headers"
+    position-of-another-history prefix-delete-stall network/headers"
 slow="network/dead-name network/swapped-addresses network/thin-link network/vanished-holder delete-frees-nothing
     memory-outgrown"
 [ -z "${PARLEY_ALL_CASES:-}" ] || cases="$cases $slow"

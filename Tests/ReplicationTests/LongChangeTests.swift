@@ -23,4 +23,31 @@ struct LongChangeTests {
         #expect(owner.turn().answered == [4, 5])
         #expect(owner.replica.keyspace.count == 1)
     }
+
+    @Test func `deleted keys are put into history a few in a turn, and others are answered meanwhile`() {
+        var store = Store.Limits()
+        store.deletionsAtOnce = 2
+        var limits = Replica.Limits()
+        limits.changesPerTurn = 2
+        var owner = Owner(limits: limits, store: store)
+        owner.lead()
+        owner.turn((1...300).map { owner.put($0, "key \($0)") })
+        #expect(owner.commit().answered == Array(1...300))
+        owner.turn(
+            .write(
+                Write(
+                    token: 301, requestID: Owner.request(301), operation: .deleteRange(.all), deadline: .never
+                ))
+        )
+        _ = owner.commit()
+        #expect(owner.turn().answered == [301])
+        #expect(owner.replica.keyspace.count == 0 && !owner.replica.keyspace.isHistoryComplete)
+        owner.turn(owner.put(302, "key 1"))
+        #expect(owner.commit().answered == [302])
+        #expect(!owner.replica.keyspace.isHistoryComplete)
+        _ = owner.wait(limits.historyPause * 10)
+        #expect(owner.replica.keyspace.isHistoryComplete)
+        let changes = owner.replica.keyspace.history(of: Array("key 1".utf8)).changes
+        #expect(changes.map(\.isDelete) == [false, true, false])
+    }
 }

@@ -20,7 +20,8 @@ struct Owner {
     static let members = Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)])
 
     init(
-        limits: Replica.Limits = Replica.Limits(), members: Configuration = members,
+        limits: Replica.Limits = Replica.Limits(), store: Store.Limits = Store.Limits(),
+        members: Configuration = members,
         tune: (inout Raft.Options) -> Void = { _ in }
     ) {
         var options = Raft.Options(id: Self.id)
@@ -31,7 +32,8 @@ struct Owner {
             restored: Raft.Restored(hardState: HardState(), snapshot: founding, log: LogTerms()), seed: 1,
             now: now)
         replica = Replica(
-            raft: raft, keyspace: Keyspace(), configuration: members, tail: [], checkpoint: founding,
+            raft: raft, keyspace: Keyspace(limits: store), configuration: members, tail: [],
+            checkpoint: founding,
             limits: limits, now: now)
     }
 

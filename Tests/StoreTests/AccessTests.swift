@@ -5,10 +5,11 @@ import Testing
 
 /// A store with an administrator and the users that a test needs.
 struct GuardedStore {
-    var keyspace = Keyspace()
+    var keyspace: Keyspace
     private var index: UInt64 = 0
 
-    init(isEnabled: Bool = true) {
+    init(isEnabled: Bool = true, limits: Limits = Limits()) {
+        keyspace = Keyspace(limits: limits)
         _ = apply(.act(FoundAccess { ($0.user, $0.token) = ("root", Self.token("t0")) }))
         if isEnabled { _ = apply(.act(SwitchAccess { $0.isEnabled = true }), by: "root") }
     }
@@ -433,5 +434,34 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             return true
         }
         #expect(changed == [bytes("b/1"), bytes("b/x/1"), bytes("b/x/2")])
+    }
+
+    @Test(arguments: [0, 9]) func `shows no other keys of the past either`(deletionsAtOnce: Int) throws {
+        var limits = Limits()
+        limits.deletionsAtOnce = deletionsAtOnce
+        var store = GuardedStore(limits: limits)
+        for key in ["a", "b/1", "b/2", "c"] {
+            _ = store.apply(
+                .put(key: bytes(key), value: bytes(key), guard: nil, returnPrevious: false), by: "root")
+        }
+        store.add("zoe", [grant(.read, to: "kv:b/*"), grant(.read, to: "kv:b/2", deny: true)])
+        let before = store.keyspace.revision
+        _ = store.apply(.deleteRange(.all), by: "root")
+        #expect(store.keyspace.isHistoryComplete == (deletionsAtOnce > 0))
+        let seen = store.keyspace.seen(by: Principal(user: "zoe"))
+        #expect(try seen.range(.all).get().rows.isEmpty)
+        #expect(try seen.range(.all, at: before).get().rows.map(\.key) == [bytes("b/1")])
+        #expect(try seen.countKeys(in: .all, at: before).get() == 1)
+        #expect(try seen.get(bytes("b/2"), at: before).get() == nil)
+        #expect(seen.history(of: bytes("c")).changes.isEmpty)
+        #expect(seen.history(of: bytes("b/1")).changes.map(\.isDelete) == [false, true])
+        let page = try seen.differences(in: .all, from: before, to: before.next).get()
+        #expect(page.items.map(\.key) == [bytes("b/1")])
+        var changed: [[UInt8]] = []
+        _ = seen.changes(since: before) {
+            changed.append($0.key)
+            return true
+        }
+        #expect(changed == [bytes("b/1")])
     }
 }

@@ -77,7 +77,10 @@ extension TestRandom {
     @Test(arguments: 1...6)
     func `the store agrees with a list of all versions`(seed: UInt64) throws {
         var random = TestRandom(seed: seed)
-        var keyspace = Keyspace(limits: Self.limits, leafCapacity: 3, innerCapacity: 4)
+        var limits = Self.limits
+        // So that history is often behind.
+        limits.deletionsAtOnce = Int(seed % 3)
+        var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
         var model = NaiveStore()
         var frozen: [(keyspace: Keyspace, model: NaiveStore)] = []
         for step in 0..<400 {
@@ -87,6 +90,7 @@ extension TestRandom {
                 : random.operation(keyspace.revision)
             let before = keyspace.compactRevision
             let outcome = keyspace.apply(operation, time: Int64(step * 20 + random.below(100)))
+            if seed > 3 { keyspace.continueHistory(random.below(3)) }
             follow(operation, outcome, &model)
             #expect(keyspace.revision.rawValue == model.revision, "step \(step): \(operation)")
             #expect(keyspace.compactRevision >= before)
@@ -221,6 +225,29 @@ extension TestRandom {
             #expect(original.compactRevision == restored.compactRevision)
             #expect(original.digest == restored.digest)
         }
+    }
+
+    @Test func `how far history is behind makes no difference`() {
+        var random = TestRandom(seed: 18)
+        var limits = Self.limits
+        var prompt = Keyspace(limits: limits)
+        limits.deletionsAtOnce = 0
+        var late = Keyspace(limits: limits)
+        var timesBehind = 0
+        for step in 0..<1_500 {
+            let operation = random.operation(prompt.revision)
+            #expect(
+                prompt.apply(operation, time: Int64(step * 20))
+                    == late.apply(operation, time: Int64(step * 20)))
+            if random.below(4) == 0 { late.continueHistory(random.below(4)) }
+            if !late.isHistoryComplete { timesBehind += 1 }
+            #expect(prompt.compactRevision == late.compactRevision)
+            #expect(prompt.changeCount == late.changeCount)
+            #expect(prompt.digest == late.digest)
+        }
+        #expect(timesBehind > 100)
+        late.completeHistory()
+        #expect(prompt.checkpoint() == late.checkpoint())
     }
 
     @Test func `two runs give equal bytes`() {

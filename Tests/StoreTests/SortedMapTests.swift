@@ -191,7 +191,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         for (first, end) in ranges {
             var map = full
             let removed = KeyRange(start: keys[first], end: end < 300 ? keys[end] : nil).withPlaces {
-                map.removeAll(from: $0, to: $1).map { $0.takeRetainedValue().bytes }
+                map.removeAll(from: $0, to: $1, inPartsOf: 3).joined().map { $0.takeRetainedValue().bytes }
             }
             #expect(removed == Array(keys[first..<end]))
             #expect(map.words() == Array(keys[..<first] + keys[end...]))

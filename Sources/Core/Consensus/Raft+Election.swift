@@ -166,8 +166,8 @@ extension Raft {
         }
     }
 
-    /// `heir` should take over from a leader with a thin line, but lacks what this node holds, and may not win
-    /// without this vote. This node stands without delay, lest the old leader be the next one, too.
+    /// `heir` should take over from a leader with a thin line, but lacks what this node holds, and may not
+    /// win without this vote. This node stands without delay, lest the old leader be the next one, too.
     private mutating func replaceHeir(_ heir: NodeID, at now: Instant, into effects: inout [Effect]) {
         guard role == .follower, isPromotable, !isHampered, now >= staysUntil else { return }
         startPreVote(because: .heirLacks(heir), at: now, into: &effects)

@@ -23,8 +23,11 @@ public struct Replica: Sendable {
         public var forwardBytes = 1 << 20
         /// Entries applied in one turn.
         public var appliesPerTurn = 8_192
-        /// A command that changes more keys begins a turn of its own.
+        /// A command that changes more keys begins a turn of its own. And so many changes that were left for
+        /// later are put into history at a time.
         public var changesPerTurn = 4_096
+        /// The time from one such part to the next, most of which is left to others.
+        public var historyPause = Instant.Span.milliseconds(4)
         /// A checkpoint is due when the log since the last one outgrows both this and the data.
         public var checkpointLogBytes = 64 << 20
         /// How long a write or read waits for a leader to be found.
@@ -102,6 +105,8 @@ public struct Replica: Sendable {
     /// Whether the leader gave a sign of life in this turn.
     var hasHeardLeader = false
     var nextSweep = Instant.never
+    /// When history is continued that is behind.
+    var nextHistory = Instant.zero
     var timing = Timing()
     /// When a timer is to be seen to.
     var nextTimer = Instant.never
@@ -153,6 +158,7 @@ public struct Replica: Sendable {
     public var deadline: Instant {
         if keyspace.appliedIndex < raft.commit { return .zero }
         var deadline = min(raft.deadline, nextSweep, nextTimer, room.freeAt)
+        if !keyspace.isHistoryComplete { deadline = min(deadline, nextHistory) }
         if canSubmit && !writes.waiting.isEmpty { deadline = min(deadline, writes.retryAt) }
         if raft.leader != nil { deadline = min(deadline, reads.nextQuestion(limit: limits.readRounds)) }
         return deadline
@@ -239,6 +245,10 @@ public struct Replica: Sendable {
         raft.flush(at: now, into: &raftEffects)
         carryOut(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
+        if !keyspace.isHistoryComplete, now >= nextHistory {
+            keyspace.continueHistory(limits.changesPerTurn)
+            nextHistory = now + limits.historyPause
+        }
         noteTimers(at: now, wall: wall)
         noteFreeing(at: now, wall: wall)
         noteCurrency(at: now)

@@ -21,7 +21,7 @@ public struct CheckpointWriter: Sendable {
     public init(
         _ keyspace: Keyspace, cluster: ClusterID, group: GroupID = .first, configuration: [UInt8] = []
     ) {
-        self.keyspace = keyspace
+        self.keyspace = keyspace.completed ?? keyspace
         header = CheckpointHeader(
             cluster: cluster, group: group, index: keyspace.appliedIndex, term: keyspace.appliedTerm,
             configuration: configuration, revision: keyspace.revision,

@@ -12,6 +12,9 @@ public struct Limits: Sendable, Equatable {
     public var stepsPerCommand: Int = 4
     /// A command frees at most this many steps, however much it added.
     public var maximumStepsPerCommand: Int = 1024
+    /// A command that deletes a range with more keys leaves it to later turns to put them into history, so
+    /// many at a time. No state depends on this.
+    public var deletionsAtOnce: Int = 4_096
 
     /// The defaults.
     public init() {}

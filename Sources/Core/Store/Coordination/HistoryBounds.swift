@@ -105,5 +105,5 @@ extension Keyspace {
     }
 
     /// Changes that are kept; they make up the history.
-    public var changeCount: Int { events.count }
+    public var changeCount: Int { events.count + backlog.count }
 }

@@ -40,7 +40,7 @@ extension Keyspace {
 
     private mutating func carryOut(_ command: consuming CommandView) -> Outcome {
         lastTime = unsafe max(lastTime, command.time)
-        let before = events.count
+        let before = changeCount
         let id = unsafe command.requestID
         let once = unsafe command.once
         let fences = unsafe command.fences
@@ -73,7 +73,7 @@ extension Keyspace {
                     id: id, index: appliedIndex, term: appliedTerm, revision: revision,
                     verdict: outcome.verdict))
         }
-        freeHistory(added: events.count - before)
+        freeHistory(added: changeCount - before)
         return outcome
     }
 
@@ -169,23 +169,21 @@ extension Keyspace {
     mutating func deleteRange(
         _ start: UnsafeRawBufferPointer, _ end: UnsafeRawBufferPointer?
     ) -> Outcome {
-        var removed: [Unmanaged<Record>] = unsafe []
+        var removed: [DeletedRecords] = []
         if unsafe end.map({ unsafe Place.compare(start, $0) < 0 }) ?? true {
-            unsafe removed = unsafe current.removeAll(from: Place(start), to: end.map { unsafe Place($0) })
+            let end = unsafe end.map { unsafe Place($0) }
+            removed = unsafe current.removeAll(
+                from: Place(start), to: end, inPartsOf: max(limits.deletionsAtOnce, 1)
+            ).map { unsafe DeletedRecords($0) }
         }
-        if unsafe !removed.isEmpty { revision = revision.next }
-        // What was written together is deleted together: the changes of such keys stand in a row.
-        var guess: Int?
-        var marks: [Unmanaged<Record>] = unsafe []
-        unsafe marks.reserveCapacity(removed.count)
-        for place in unsafe removed.indices {
-            let coming = unsafe min(place + Prefetch.distance, removed.count - 1)
-            unsafe Prefetch.request(removed[coming].toOpaque(), lines: Prefetch.fewLines)
-            unsafe marks.append(bury(removed[place], cause: "", guess: guess))
-            guess = events.placeBeforeLast.map { $0 + 1 }
+        if !removed.isEmpty { revision = revision.next }
+        var count = 0
+        for records in removed {
+            count += records.count
+            records.forEach { retire($0) }
         }
-        unsafe deleted.insertAll(marks)
-        return unsafe .deleted(count: removed.count, revision: revision, previous: nil)
+        remember(deleted: removed, count: count)
+        return .deleted(count: count, revision: revision, previous: nil)
     }
 
     mutating func increment(_ key: UnsafeRawBufferPointer, by: Int64) -> Outcome {
@@ -315,11 +313,7 @@ extension Keyspace {
             version: version, lease: lease, type: type)
         unsafe current.put(record, at: spot)
         if unsafe oldLease != nil || lease != nil { unsafe moveKey(key, from: oldLease, to: lease) }
-        // A key that was deleted has the mark of that before it.
-        let mark = unsafe old == nil && deleted.count > 0 ? deleted.remove(at: Place(key)) : nil
-        unsafe events.append(
-            revision: revision, time: lastTime, record: record,
-            superseded: old ?? mark.map { unsafe .passRetained($0) }, isDelete: false)
+        unsafe remember(written: record, over: old)
         return unsafe Written(createRevision: createRevision, version: version, old: old)
     }
 
@@ -336,34 +330,26 @@ extension Keyspace {
     /// is the cause.
     mutating func erase(_ key: UnsafeRawBufferPointer, cause: String? = nil) -> Unmanaged<Record> {
         let old = unsafe current.removeExisting(at: Place(key))
-        let mark = unsafe bury(old, cause: cause ?? "")
-        unsafe deleted.put(mark, at: deleted.spot(at: Place(key)))
+        var cause = cause ?? ""
+        let mark = cause.withUTF8 {
+            unsafe Record.tombstone(key: key, modRevision: revision, cause: UnsafeRawBufferPointer($0))
+        }
+        unsafe old._withUnsafeGuaranteedRef { retire($0, cause: cause) }
+        unsafe remember(deleted: old, mark: mark)
         return unsafe old
     }
 
-    /// Puts into history what was taken out of the current versions. Returns the mark of its deletion, which
-    /// belongs into ``deleted``. See `EventLog.append` for `guess`.
-    private mutating func bury(
-        _ old: Unmanaged<Record>, cause: String, guess: Int? = nil
-    ) -> Unmanaged<Record> {
-        unsafe old._withUnsafeGuaranteedRef { record in
-            let key = unsafe record.key
-            var cause = cause
-            let tombstone = cause.withUTF8 {
-                unsafe Record.tombstone(key: key, modRevision: revision, cause: UnsafeRawBufferPointer($0))
-            }
-            unsafe events.append(
-                revision: revision, time: lastTime, record: tombstone, superseded: old, isDelete: true,
-                guess: guess)
-            logicalBytes -= record.keyCount + record.valueCount
-            if !quotas.isEmpty { unsafe noteGrowth(of: key, by: -(record.keyCount + record.valueCount)) }
-            if record.leaseCount > 0 {
-                unsafe detach(key, fromLease: String(decoding: record.lease, as: UTF8.self))
-            }
-            keep(record)
-            unsafe tombstone._withUnsafeGuaranteedRef { keep($0) }
-            return unsafe tombstone
+    /// What was taken out of the current versions counts as history, and so does the mark of its deletion.
+    private mutating func retire(_ old: Record, cause: String = "") {
+        let size = old.keyCount + old.valueCount
+        logicalBytes -= size
+        if !quotas.isEmpty { unsafe noteGrowth(of: old.key, by: -size) }
+        if old.leaseCount > 0 {
+            unsafe detach(old.key, fromLease: String(decoding: old.lease, as: UTF8.self))
         }
+        keep(old)
+        historyBytes += Record.overhead + old.keyCount + cause.utf8.count
+        historyCount += 1
     }
 
     private mutating func keep(_ record: Record) {

@@ -7,7 +7,7 @@ extension Keyspace {
     /// Frees some of the history that is due, after a command that added `added` changes.
     mutating func freeHistory(added: Int) {
         var steps = min(limits.stepsPerCommand + 2 * added, limits.maximumStepsPerCommand)
-        while steps > 0, let oldest = events.first {
+        while steps > 0, let oldest = oldestEvent() {
             if oldest.revision > compactRevision {
                 guard isDue(oldest.revision, oldest.time, at: lastTime) else { return }
                 compactRevision = oldest.revision
@@ -18,6 +18,11 @@ extension Keyspace {
         }
     }
 
+    private mutating func oldestEvent() -> Event? {
+        if events.count == 0 { putIntoHistory(1) }
+        return events.first
+    }
+
     /// Whether a command that does nothing would free something: history that nobody can read any more, or
     /// that is more than was to be kept at that time.
     public func hasHistoryToFree(at time: WallTime) -> Bool {
@@ -26,8 +31,9 @@ extension Keyspace {
     }
 
     /// The revision at which to compact so that about half of the changes that can be read are given up; nil
-    /// if there is nothing to give up.
+    /// if there is nothing to give up, or it is not all there yet.
     public var middleOfHistory: Revision? {
+        guard isHistoryComplete else { return nil }
         let first = events.firstPlace(after: compactRevision)
         guard first < events.count else { return nil }
         return events[first + (events.count - first) / 2].revision

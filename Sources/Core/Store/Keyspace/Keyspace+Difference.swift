@@ -59,6 +59,10 @@ extension Keyspace {
         fromChanges: Bool?
     ) -> Result<DifferencePage, ReadError> {
         if let error = readError(at: to) ?? readError(at: from) { return .failure(error) }
+        if let completed {
+            return completed.differences(
+                in: range, from: from, to: to, limit: limit, after: cursor, fromChanges: fromChanges)
+        }
         let range = range.continued(after: cursor, descending: false)
         guard from < to, !range.isEmpty else { return .success(DifferencePage(items: [], more: false)) }
         var items: [Difference] = []

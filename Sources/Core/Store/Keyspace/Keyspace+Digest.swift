@@ -38,6 +38,7 @@ extension Keyspace {
     /// A checksum of everything that decides what this state answers and becomes: equal on all replicas at
     /// equal ``appliedIndex``, and after a checkpoint was restored. It reads every record.
     public var digest: UInt64 {
+        if let completed { return completed.digest }
         var hash = WordHash()
         let numbers = [
             appliedIndex.rawValue, appliedTerm.rawValue, revision.rawValue, compactRevision.rawValue,

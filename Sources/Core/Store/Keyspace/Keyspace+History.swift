@@ -32,6 +32,10 @@ extension Keyspace {
         of key: [UInt8], after cursor: Revision? = nil, upTo last: Revision = Revision(UInt64.max - 1),
         limit: Int = .max, descending: Bool = false
     ) -> HistoryPage {
+        if let completed {
+            return completed.history(
+                of: key, after: cursor, upTo: last, limit: limit, descending: descending)
+        }
         guard shows(key), let head = unsafe key.withUnsafeBytes({ unsafe newest($0) }) else {
             return HistoryPage(changes: [], more: false)
         }
@@ -53,6 +57,7 @@ extension Keyspace {
     /// until it says false.
     public func changes(since revision: Revision, _ body: (Change) -> Bool) -> Result<Void, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
+        if let completed { return completed.changes(since: revision, body) }
         for place in events.firstPlace(after: revision)..<events.count {
             let event = events[place]
             let row = unsafe Row(event.record)

@@ -44,6 +44,7 @@ extension Keyspace {
     /// more, so whoever goes on from a revision that it knows is told at once that this was compacted,
     /// instead of taking changes of another history for what comes next.
     public mutating func beginNewHistory() {
+        completeHistory()
         while let oldest = events.first {
             free(oldest)
             events.removeFirst()

@@ -29,6 +29,7 @@ extension Keyspace {
             guard let revision, revision < self.revision else {
                 return unsafe .success(current.find(Place(key)).map { unsafe Row($0) })
             }
+            if let completed { return unsafe completed.row([UInt8](key), at: revision) }
             let record = unsafe newest(key).flatMap { version(of: $0, at: revision) }
             return .success(record.map { Row($0) })
         }
@@ -64,6 +65,9 @@ extension Keyspace {
     ) -> Result<Void, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
         let range = range.continued(after: cursor, descending: descending)
+        if let revision, revision < self.revision, let completed {
+            return completed.forEach(in: range, at: revision, descending: descending, body)
+        }
         var goesOn = true
         func take(_ record: Record) -> Bool {
             goesOn = body(Row(record))
@@ -85,6 +89,9 @@ extension Keyspace {
     /// How many keys a range holds. At the current revision this looks at one leaf in sixty-four keys.
     public func countKeys(in range: KeyRange, at revision: Revision? = nil) -> Result<Int, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
+        if let revision, revision < self.revision, let completed {
+            return completed.countKeys(in: range, at: revision)
+        }
         let counts = shownParts(of: range).map { part in
             unsafe part.withPlaces { start, end in
                 guard let revision, revision < self.revision else {

@@ -23,6 +23,7 @@ extension Keyspace {
     /// be the answer.
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }
+        if let completed { return completed.oldestTime }
         let place = events.firstPlace(after: compactRevision.previous)
         return place < events.count ? events[place].time : lastTime
     }
@@ -33,6 +34,7 @@ extension Keyspace {
     /// was never compacted it is revision 1, the empty store. Takes as many steps as a binary search.
     public func revision(notAfter instant: WallTime) -> Revision? {
         if let oldest = oldestTime, instant < oldest { return nil }
+        if let completed { return completed.revision(notAfter: instant) }
         let place = events.firstPlace(after: instant)
         if place == events.count { return revision }
         return place == 0 ? Revision(1) : max(events[place - 1].revision, compactRevision)
@@ -41,6 +43,7 @@ extension Keyspace {
     /// When a revision was committed; nil of the empty store's, and if its changes are gone.
     public func time(of revision: Revision) -> WallTime? {
         guard revision > .zero else { return nil }
+        if let completed { return completed.time(of: revision) }
         let place = events.firstPlace(after: revision.previous)
         guard place < events.count, events[place].revision == revision else { return nil }
         return events[place].time

@@ -11,6 +11,7 @@ extension Keyspace {
         let error = lastTime.milliseconds - time.milliseconds
         guard error > 0 else { return }
         lastTime = time
+        completeHistory()
         events.turnBack(to: time, by: error)
         coordination.turnBackTasks(to: time, by: error)
         coordination.turnBackSchedules(to: time, by: error)

@@ -43,6 +43,8 @@ public struct Keyspace: Sendable {
     /// Every change above the compact revision, and those below it that are still to be freed; with them the
     /// versions that they superseded.
     var events = EventLog()
+    /// What is still to be put into the two.
+    var backlog = Backlog()
 
     /// What became of the last requests.
     var requests = RequestLog()

@@ -223,9 +223,11 @@ extension SortedMap {
     }
 
     /// Takes out all elements from `start` up to but not including `end`, a leaf at a time. The references go
-    /// to whoever calls.
-    mutating func removeAll(from start: Place, to end: Place?) -> [Unmanaged<Element>] {
-        var removed: [Unmanaged<Element>] = unsafe []
+    /// to whoever calls, in lists of at least `part`, lest a long one has to move as it grows.
+    mutating func removeAll(
+        from start: Place, to end: Place?, inPartsOf part: Int = .max
+    ) -> [[Unmanaged<Element>]] {
+        var removed: [[Unmanaged<Element>]] = unsafe []
         while true {
             var cursor = unsafe Cursor(self)
             unsafe cursor.seek(atOrAfter: start)
@@ -233,7 +235,9 @@ extension SortedMap {
             if let end = unsafe end, unsafe Place.compare(target, end) >= 0 { return unsafe removed }
             let leaf = unsafe ownLeaf(at: target)
             let slots = unsafe Self.lowerBound(leaf, target).slot..<Self.limit(of: leaf, end)
-            for slot in slots { unsafe removed.append(Self.element(leaf.reference(slot))) }
+            if unsafe removed.last.map({ unsafe $0.count >= part }) ?? true { unsafe removed.append([]) }
+            let last = unsafe removed.count - 1
+            for slot in slots { unsafe removed[last].append(Self.element(leaf.reference(slot))) }
             unsafe leaf.close(slots)
             changeCount(by: -slots.count)
             if unsafe Self.isTooEmpty(leaf) {
@@ -263,7 +267,20 @@ extension SortedMap {
         guard unsafe !node.isLeaf else { return }
         let index = unsafe childIndex(node, target)
         unsafe fill(at: target, in: node.child(index))
-        if unsafe isTooEmpty(node.child(index)) { unsafe combine(node, max(index, 1)) }
+        if unsafe node.child(index).count == 0 {
+            unsafe removeChild(node, index)
+        } else if unsafe isTooEmpty(node.child(index)) {
+            unsafe combine(node, max(index, 1))
+        }
+    }
+
+    /// Takes out a child that holds nothing any more. It is not the only one.
+    private static func removeChild(_ node: NodeView, _ index: Int) {
+        // The first child has no separator: that of the next one goes.
+        let separator = unsafe Unmanaged<Separator>.fromOpaque(node.separator(max(index, 1)))
+        unsafe Unmanaged<TreeNode>.fromOpaque(node.reference(index)).release()
+        unsafe separator.release()
+        unsafe node.close(index)
     }
 
     /// Makes one child of the children `index - 1` and `index`, or two of like size.

@@ -288,6 +288,19 @@ public struct ReadPlan: Sendable {
     /// The instant to read at, instead of a revision.
     var at: WallTime?
 
+    /// Whether more than the present state is needed for the answer.
+    var looksBack: Bool {
+        if at != nil { return true }
+        return switch target {
+        case .key(let query): query.revision != nil || query.after != nil
+        case .range(let query): query.revision != nil || query.after != nil
+        case .history, .difference, .compaction: true
+        case .transaction, .watch, .leases, .seats, .seatWatch, .request, .question, .tasks, .jobs,
+            .participants:
+            false
+        }
+    }
+
     /// The latest revision that the client says it has seen. A cluster that never came to it has another
     /// history: it was restored, or built anew.
     public var knownRevision: Revision {

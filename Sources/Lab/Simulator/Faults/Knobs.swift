@@ -158,6 +158,9 @@ public struct Knobs: Sendable {
         store.historyAge = Int64(random.magnitude(1...10_000))
         store.historyBytes = random.magnitude(512...65_536)
         store.stepsPerCommand = random.number(in: 1...8)
+        // The same number for more: no other is drawn, so that seeds keep what else they bring.
+        store.deletionsAtOnce = store.stepsPerCommand
+        replica.changesPerTurn = store.stepsPerCommand
         note(.history, "minimumRevisions", Int(store.minimumRevisions))
         note(.history, "maximumRevisions", Int(store.maximumRevisions))
         note(.history, "historyAge", Int(store.historyAge))

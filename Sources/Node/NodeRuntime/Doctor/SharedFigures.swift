@@ -89,9 +89,9 @@ struct SharedFigures {
 
     /// The key that was written most within the last minute, and the one with large values.
     private func keys() -> [Found] {
-        guard case .success(let places) = keyspace.changePlaces(from: keyspace.compactRevision.next) else {
-            return []
-        }
+        guard keyspace.isHistoryComplete,
+            case .success(let places) = keyspace.changePlaces(from: keyspace.compactRevision.next)
+        else { return [] }
         var keys: [[UInt8]: (writes: Int, bytes: Int)] = [:]
         var (count, oldest) = (0, time)
         for place in places.suffix(Self.changes).reversed() {

@@ -6,6 +6,7 @@ import NodeCore
 import Platform
 import Primitives
 import Replication
+import Store
 
 extension NodeLoop {
     /// Has a read answered from the present state without anybody waiting for it but the client.
@@ -29,6 +30,11 @@ extension NodeLoop {
         guard server.isWaiting(result.connection) else { return }
         if case .wait = result.answer {
             let plan = result.plan
+            guard result.revision == node.replica.keyspace.revision else {
+                // What has changed meanwhile may be what the client waits for.
+                let context = readContext(given(plan.freshness))
+                return answer(plan, on: result.connection, context, until: result.deadline)
+            }
             return hold(result.connection, .change(plan), until: result.deadline, plan.traits)
         }
         take(result.answer, to: result.plan, on: result.connection)

@@ -354,7 +354,13 @@ extension NodeLoop {
         if plan.traits.flags.contains(.explain) {
             context.explanation = explanation(ofReadOn: connection, readIndex: readIndex)
         }
-        let deadline = start + (plan.wait ?? .zero)
+        answer(plan, on: connection, context, until: start + (plan.wait ?? .zero))
+    }
+
+    /// Answers a read from the present state, now or when there is news, which it awaits until `deadline`.
+    func answer(
+        _ plan: ReadPlan, on connection: ConnectionID, _ context: AnswerContext, until deadline: Instant
+    ) {
         switch render(plan, on: connection, context) {
         case .wait: hold(connection, .change(plan), until: deadline, plan.traits)
         case .long: readApart(plan, on: connection, context, until: deadline, isFinal: false)

@@ -24,9 +24,9 @@ extension NodeLoop {
         carryOutWatchEffects()
     }
 
-    /// Gives all streams what they are due.
+    /// Gives all streams what they are due. They go by the history, and wait until that is complete.
     func progressWatches() {
-        guard !watches.isEmpty else { return }
+        guard !watches.isEmpty, node.replica.keyspace.isHistoryComplete else { return }
         for token in watches.asking() { tellUnsent(on: ConnectionID(number: token)) }
         watches.step(node.replica.keyspace, at: now, wall: wall, into: &watchEffects)
         carryOutWatchEffects()

@@ -139,15 +139,17 @@ struct Waiters {
     /// To be called in every turn, also when nobody waits: else the first who does pays for all changes
     /// since.
     mutating func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
+        // What has changed can't be gone through before it is in history.
+        let revision = keyspace.isHistoryComplete ? keyspace.revision : settledRevision
         defer {
-            settledRevision = keyspace.revision
+            settledRevision = revision
             settledTerm = keyspace.appliedTerm
             isStirred = false
             while let end = ends.first, byID[end.id] == nil { ends.removeFirst() }
         }
         guard !byID.isEmpty else { return [] }
         var ids: [UInt64] = []
-        if keyspace.revision != settledRevision {
+        if revision != settledRevision {
             let complete = keyspace.changes(since: settledRevision) { change in
                 ids += bySign.removeValue(forKey: .key(change.key)) ?? []
                 return true
