@@ -103,6 +103,18 @@ private final class Window {
 
     // MARK: Held answers
 
+    @Test func `a hand-over does not wait behind slow requests, and has one place of its own`() {
+        for number in UInt64(1)...4 {
+            _ = link.enqueue(note(number))
+            #expect((link.nextBatch(at: .zero) != nil) == (number < 4))
+        }
+        let handOver = Message(from: NodeID(1), to: NodeID(2), term: Term(1), body: .timeoutNow)
+        _ = link.enqueue(.consensus(handOver), at: .milliseconds(500))
+        #expect(link.nextBatch(at: .milliseconds(500))?.messages == [.consensus(handOver)])
+        _ = link.enqueue(.consensus(handOver), at: .milliseconds(600))
+        #expect(link.nextBatch(at: .milliseconds(600)) == nil)
+    }
+
     @Test func `an answer waits until what its turn wrote is on disk`() throws {
         hold(1, at: 0)
         link.scheduleHeld(after: 7)

@@ -17,7 +17,8 @@ public struct PeerLink: Sendable {
 
     /// Bounds on one link.
     struct Limits {
-        /// Requests under way at a time: while they are, messages gather for the next one.
+        /// Requests under way at a time: while they are, messages gather for the next one. A hand-over has
+        /// one more.
         var inFlight = 3
         /// How long a request of the peer may be held for the sake of an answer that carries more.
         var hold = Instant.Span.milliseconds(5)
@@ -41,6 +42,8 @@ public struct PeerLink: Sendable {
     let limits = Limits()
     /// Messages that wait to be sent.
     public private(set) var outbox: [PeerMessage] = []
+    /// That the peer is to take over, where that must not wait behind anything.
+    private var handOver: PeerMessage?
     private(set) var held: [Held] = []
     private(set) var inFlight: [UInt64: InFlight] = [:]
     /// How many of them are large.
@@ -114,6 +117,10 @@ public struct PeerLink: Sendable {
         {
             return []
         }
+        if message.handsOver, isSlow(at: now) {
+            handOver = message
+            return []
+        }
         outbox.append(message)
         guard outbox.count > limits.outbox else { return [] }
         let overflow = outbox.count / 2
@@ -173,12 +180,20 @@ public struct PeerLink: Sendable {
     /// Messages to be sent in a request now; nil if there are none, too much is under way, or an answer is
     /// about to carry them.
     mutating func nextBatch(at now: Instant) -> (messages: [PeerMessage], batch: UInt64)? {
+        if inFlight.count <= limits.inFlight, let message = handOver.take() {
+            sent += 1
+            return ([message], begin([message], bytes: message.encodedSizeHint, at: now))
+        }
         guard !outbox.isEmpty, held.isEmpty, inFlight.count < limits.inFlight else { return nil }
         // The last place is for what is small, lest signs of life wait for a thin line. There one large
         // request follows the other: beside each other the later one may arrive first, and is refused.
         let isThin = room < limits.batchBytes
         let (messages, bytes) = takeMessages(areSmall: largeOnes >= (isThin ? 1 : limits.inFlight - 1))
-        guard !messages.isEmpty else { return nil }
+        return messages.isEmpty ? nil : (messages, begin(messages, bytes: bytes, at: now))
+    }
+
+    /// Puts a request on the list of those under way, and answers its number.
+    private mutating func begin(_ messages: [PeerMessage], bytes: Int, at now: Instant) -> UInt64 {
         let batch = nextBatch()
         let isLarge = bytes > large
         if isLarge { largeOnes += 1 }
@@ -186,7 +201,7 @@ public struct PeerLink: Sendable {
             since: now, requests: messages.flatMap(Self.forwardedRequests), isLarge: isLarge,
             bytes: bytes, entries: isLarge ? messages.compactMap(EntryRange.init) : [],
             trustedUntil: bytes > limits.large ? .never : now + limits.trust)
-        return (messages, batch)
+        return batch
     }
 
     /// Takes a request off the list of those under way.
@@ -304,6 +319,12 @@ public struct PeerLink: Sendable {
 }
 
 extension PeerMessage {
+    /// Whether it asks the receiver to take over.
+    fileprivate var handsOver: Bool {
+        guard case .consensus(let message) = self, case .timeoutNow = message.body else { return false }
+        return true
+    }
+
     /// Whether it says that the sender did not take entries.
     fileprivate var refusesEntries: Bool {
         guard case .consensus(let message) = self, case .appendResponse(let response) = message.body,
