@@ -61,6 +61,7 @@ while IFS=$'\t' read -r name id text; do
     start=$SECONDS profile=$PROFILE
     # Members change in no other runs.
     [[ $id != M* ]] || profile=members
+    [[ $id != T* ]] || profile=scarce
     find_bug "$name" </dev/null
     count=$((count + 1))
     if [ -n "$found" ]; then

@@ -28,7 +28,7 @@ import Testing
 
     /// A run of three nodes in which nothing goes wrong for half a second, and then this.
     private func verdict(
-        transfer: Bool = false, cut: Bool = false, _ saboteur: Saboteur?
+        transfer: Bool = false, cut: Bool = false, ordeal: Ordeal? = nil, _ saboteur: Saboteur?
     ) -> (violation: Violation?, at: Instant) {
         var reduction = Reduction()
         reduction.safety = .milliseconds(500)
@@ -36,6 +36,7 @@ import Testing
         plan.faults = []
         plan.core = [0, 1, 2]
         (plan.endsWithTransfer, plan.endsWithCut) = (transfer, cut)
+        plan.ordeal = ordeal
         let outcome = Simulation(plan: plan, observers: saboteur.map { [$0] } ?? []).run()
         return (outcome.violation, outcome.at)
     }
@@ -56,6 +57,13 @@ import Testing
         let found = verdict(transfer: true, cut: true, nil)
         #expect(found.violation == nil)
         #expect(found.at < Instant.zero + .seconds(15))
+    }
+
+    @Test func `one machine's trouble that is everybody's`() {
+        let ordeal = Ordeal(trouble: .vanishes, befallsLeader: true)
+        #expect(verdict(ordeal: ordeal, nil).violation == nil)
+        let saboteur = Saboteur(when: { $0.progress.ordeal != nil }, harm: Self.cutEverything)
+        #expect(verdict(ordeal: ordeal, saboteur).violation?.invariant == "V8")
     }
 
     @Test func `no leader`() {

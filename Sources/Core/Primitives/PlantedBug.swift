@@ -226,6 +226,27 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     /// F3: a node without a vote acknowledges what is not committed.
     case acknowledgesWithoutVote
 
+    // MARK: Machines in trouble
+
+    /// T1: a leader whose disk is full goes on leading.
+    case fullDiskLeads
+    /// T1: a leader whose line can't carry what is written goes on leading.
+    case thinLineLeads
+    /// T2: a node without memory takes the writes of its own clients.
+    case writesWithoutMemory
+    /// T2: a leader without memory takes the writes that others pass on.
+    case takesForwardsWithoutMemory
+    /// T2: a node without room refuses deletions, too.
+    case refusesDeletionsWithoutRoom
+    /// T3: the log's time stays where a wrong clock has put it.
+    case timeStaysAhead
+    /// T4: a command is proposed that a member of the first release can't read.
+    case ignoresAgreedLevel
+    /// T5: a node starts with the folder of another one.
+    case takesForeignFolder
+    /// T6: a write goes into history before the deletions that were left for later.
+    case writeOvertakesBacklog
+
     // MARK: Clients
 
     /// C1: a forward that got no answer counts as not arrived, and is sent again.

@@ -17,18 +17,22 @@ extension Replica {
     /// The disk keeps the node from leading if another one could do better.
     mutating func noteHindrance(at now: Instant, into effects: inout [ReplicaEffect]) {
         let isHampered = isStalled || isShortOfSpace && !areOthersShortOfSpace
-        stepRaft(.hampered(isHampered), at: now, into: &effects)
+        stepRaft(.hampered(isHampered && !isPlanted(.fullDiskLeads)), at: now, into: &effects)
     }
 
     /// Whether there is no room for what an operation adds. What there is room for counts from now on.
     mutating func lacksRoom(for operation: Store.Operation) -> Bool {
-        guard refusesWrites || room.bytes < .max, operation.needsRoom else { return false }
+        guard refusesWrites || room.bytes < .max && !isPlanted(.writesWithoutMemory),
+            operation.needsRoom || isPlanted(.refusesDeletionsWithoutRoom)
+        else { return false }
         return !takeRoom(operation.payloadCount)
     }
 
     /// The same for a command that another node has encoded.
     mutating func lacksRoom(forEncoded payload: [UInt8]) -> Bool {
-        guard refusesWrites || room.bytes < .max else { return false }
+        guard refusesWrites || room.bytes < .max && !isPlanted(.takesForwardsWithoutMemory) else {
+            return false
+        }
         return !takeRoom(payload.count) && Command.needsRoom(encoded: payload)
     }
 

@@ -16,8 +16,9 @@ package struct SimulateOptions: ParsableArguments {
               parley simulate --seed 0x2a --trace     one run, with a line for each step
               parley simulate --profile lite --minutes 5
 
-            Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), wide \
-            (50 voters), long (5 nodes, 24 h, few faults).
+            Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members \
+            (who come and go), scarce (thin lines, little memory), wide (50 voters), \
+            long (5 nodes, 24 h, few faults).
 
             Exit code 1 if any run fails; each is told with the command that runs it again, \
             its last steps, and a smaller run that fails in the same way.
@@ -51,7 +52,7 @@ package struct SimulateOptions: ParsableArguments {
     }
 
     package struct Clusters: ParsableArguments {
-        @Option(help: ArgumentHelp("lite, std, members, wide or long.", valueName: "name"))
+        @Option(help: ArgumentHelp("lite, std, members, scarce, wide or long.", valueName: "name"))
         package var profile = ProfileName.std
 
         @Option(
@@ -92,5 +93,5 @@ package struct SimulateOptions: ParsableArguments {
 
 /// A profile of the simulator, by its name.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
-    case lite, std, members, wide, long
+    case lite, std, members, scarce, wide, long
 }

@@ -87,6 +87,10 @@ public final class SimulatedNode {
     var lacksVote = false
     /// Whether the process died because the power failed, so that the machine does not answer either.
     var isDark = false
+    /// How large a state there is memory for; nil: any.
+    var memory: Int?
+    /// When the node is told next what room it has.
+    var looksAtMemoryAt = Int64.max
 
     // MARK: The process
 

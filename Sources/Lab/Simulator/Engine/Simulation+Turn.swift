@@ -35,6 +35,7 @@ extension Simulation {
         guard !node.inbox.isEmpty || node.deadline <= own else { return scheduleDeadline(node) }
         let wall = node.clock.wall(time)
         noteTurn(node)
+        if node.looksAtMemoryAt <= time { lookAtMemory(of: node, own, wall) }
         let failure = takeMail(of: node, own, wall)
         guard progressEntitlement(of: node, own, wall) else { return events.removeAll() }
         if node.readDeadline() <= own { step(node, .timeout, own, wall) }

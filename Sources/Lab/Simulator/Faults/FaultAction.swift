@@ -113,6 +113,15 @@ public enum FaultAction: Sendable, Equatable {
     case loseDisk(Target)
     /// The disk is copied, and at the end the copy takes its place.
     case putBack(Target)
+    /// The power of two machines fails, and they come up with each other's disks. They have their own ones
+    /// back at the end.
+    case swapDisks(Int, Int)
+    /// The machine's line carries so many bytes a second, in each direction.
+    case thinLine(Target, rate: Int)
+    /// The machine has memory for so many more bytes.
+    case littleMemory(Target, left: Int)
+    /// A member runs the first release, so nodes that start from now on must keep to its forms.
+    case oldRelease
 
     /// How damage is done to what is durable.
     public enum Damage: String, Sendable {
@@ -178,6 +187,10 @@ extension FaultAction: CustomStringConvertible {
                 + (impatient ? ", and give up soon" : "")
         case .loseDisk(let target): "disk of \(target) lost"
         case .putBack(let target): "disk of \(target) copied, and the copy put back at the end"
+        case .swapDisks(let a, let b): "disks of n\(a + 1) and n\(b + 1) swapped"
+        case .thinLine(let target, let rate): "line of \(target) carries \(rate) bytes a second"
+        case .littleMemory(let target, let left): "memory of \(target) full but for \(left) bytes"
+        case .oldRelease: "a member runs the first release"
         }
     }
 
@@ -209,6 +222,10 @@ extension FaultAction: CustomStringConvertible {
         case .rush: "rush"
         case .loseDisk: "lost disk"
         case .putBack: "older copy"
+        case .swapDisks: "swapped disks"
+        case .thinLine: "thin line"
+        case .littleMemory: "little memory"
+        case .oldRelease: "old release"
         }
     }
 }

@@ -18,7 +18,7 @@ struct FaultDrawing {
             own = random.split()
             guard plan.families.contains(family) else { continue }
             let isLong = family == .snapshotPressure || family == .scenes
-            let most = isLong ? 3 : plan.profile.faultsOfAKind
+            let most = family == .oldRelease ? 1 : isLong ? 3 : plan.profile.faultsOfAKind
             let count = family == .scenes ? own.number(in: 1...most) : own.magnitude(1...most)
             for _ in 0..<count { draw(family) }
         }
@@ -131,6 +131,18 @@ struct FaultDrawing {
             add(.transfer(to: own.coin() ? own.below(plan.machineCount) : nil, asking: asked))
         case .snapshotPressure: drawAbsence()
         case .scenes: drawScene()
+        case .thinLines:
+            add(
+                .thinLine(own.chance(200_000) ? .all : target(), rate: own.magnitude(2_000...100_000)),
+                lasts: duration(from: .milliseconds(500)))
+        case .littleMemory:
+            add(
+                .littleMemory(own.coin() ? .all : target(), left: own.below(2) * own.magnitude(1...4_096)),
+                lasts: duration(from: .milliseconds(100)))
+        case .swappedDisks:
+            let node = own.below(plan.machineCount)
+            add(.swapDisks(node, otherThan(node)), lasts: duration())
+        case .oldRelease: add(.oldRelease, at: .zero)
         case .duplicates, .reordering, .corruption, .smallLimits: break
         }
     }

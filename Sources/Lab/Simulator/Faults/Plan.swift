@@ -38,6 +38,8 @@ public struct Plan: Sendable {
     public internal(set) var endsWithTransfer = false
     /// Whether one link is cut when all is well again.
     public internal(set) var endsWithCut = false
+    /// What befalls one machine when all is well again.
+    public internal(set) var ordeal: Ordeal?
     /// Who is to belong to the cluster, in the order of time: in most runs all nodes, always.
     public internal(set) var members: [PlannedMembers] = []
     /// How it was reduced.
@@ -63,7 +65,8 @@ public struct Plan: Sendable {
         // Mostly as many as the profile has; but what is wrong about even numbers shows with even ones only.
         let drawn = [3, 4][random.below(2)]
         let isOther = (profile == .std && random.chance(250_000)) || (profile == .members && random.coin())
-        let count = min(64, max(1, nodes ?? (isOther ? drawn : profile.nodeCount)))
+        let usual = profile == .scarce && random.coin() ? 3 : profile.nodeCount
+        let count = min(64, max(1, nodes ?? (isOther ? drawn : usual)))
         self.seed = seed
         self.profile = profile
         nodeCount = count
@@ -104,6 +107,7 @@ public struct Plan: Sendable {
         let transfer: String = endsWithTransfer ? ", then a transfer" : ""
         let cut: String = endsWithCut ? ", then a link cut" : ""
         lines.append("healed at the end: \(names(of: core))\(transfer)\(cut)")
+        if let ordeal { lines.append("then: \(ordeal)") }
         if !members.isEmpty { lines.append("changes of the members: \(members.count)") }
         lines += members.map { "  \($0)" }
         lines.append("faults: \(faults.count)")

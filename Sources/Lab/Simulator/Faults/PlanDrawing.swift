@@ -1,3 +1,4 @@
+import Consensus
 import Primitives
 
 /// Draws a plan. Each concern has a generator of its own, and each kind of fault too, so that a change in how
@@ -15,11 +16,12 @@ struct PlanDrawing {
         let possible = FaultFamily.all(in: plan.profile)
         // Now and then nothing goes wrong at all.
         let isCalm = swarm.chance(10_000)
-        let drawn = FaultFamily.allCases.map { family in
+        let drawn = FaultFamily.allCases.filter { !$0.isScarce || plan.profile == .scarce }.map { family in
             let often = family == .scenes || family == .snapshotPressure
             return (family: family, isOn: swarm.chance(often ? 700_000 : 500_000) && !isCalm)
         }
         plan.families = drawn.filter { $0.isOn && possible.contains($0.family) }.map(\.family)
+        if plan.profile == .scarce, swarm.coin() { fillOrdeal(&plan) }
         fillMachines(&plan)
         fillNetwork(&plan)
         fillClients(&plan)
@@ -30,6 +32,15 @@ struct PlanDrawing {
         fillCore(&plan)
         var schedule = FaultDrawing(plan: plan, random: faults)
         plan.faults = schedule.draw()
+    }
+
+    private mutating func fillOrdeal(_ plan: inout Plan) {
+        plan.ordeal = Ordeal(
+            trouble: swarm.pick(Ordeal.Trouble.allCases), befallsLeader: swarm.chance(750_000))
+        // Times are promised for the limits of production.
+        plan.families.removeAll { $0 == .smallLimits || $0 == .snapshotPressure }
+        // But for this one: nobody is to rest from a hand-over among the faults before.
+        plan.knobs.raft.overtakenPause = .seconds(2)
     }
 
     private mutating func fillMachines(_ plan: inout Plan) {
@@ -109,11 +120,12 @@ struct PlanDrawing {
         let order = shuffled(plan.nodeCount)
         let minority = (plan.nodeCount - 1) / 2
         let (fragile, healsAll, left) = (
-            swarm.number(in: 0...max(0, minority)), swarm.coin(),
+            swarm.number(in: 0...max(0, minority)), swarm.coin() || plan.ordeal != nil,
             // A bare majority is the hardest to please.
             swarm.coin() ? max(0, minority) : swarm.number(in: 0...max(0, minority))
         )
         (plan.endsWithTransfer, plan.endsWithCut) = (swarm.coin(), swarm.coin())
+        if plan.ordeal != nil { (plan.endsWithTransfer, plan.endsWithCut) = (false, false) }
         if plan.families.contains(.damage) { plan.fragile = order.prefix(max(1, fragile)).sorted() }
         if minority == 0 { plan.fragile = [] }
         // The fragile ones come first, since they may be lost for good.

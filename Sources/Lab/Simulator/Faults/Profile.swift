@@ -8,6 +8,9 @@ public enum Profile: String, CaseIterable, Sendable {
     case std
     /// As `std`, and who decides changes, mostly just before something fails.
     case members
+    /// Three or five nodes for about 30 virtual seconds; the faults of `std`, thin lines, little memory,
+    /// swapped disks and old releases. Half of the runs end with an ``Ordeal``.
+    case scarce
     /// Fifty voters for 30 virtual seconds; all faults.
     case wide
     /// Five nodes for 24 virtual hours; few faults.
@@ -17,7 +20,7 @@ public enum Profile: String, CaseIterable, Sendable {
     public var nodeCount: Int {
         switch self {
         case .lite: 3
-        case .std, .members, .long: 5
+        case .std, .members, .scarce, .long: 5
         case .wide: 50
         }
     }
@@ -27,7 +30,7 @@ public enum Profile: String, CaseIterable, Sendable {
         switch self {
         case .lite: .seconds(12)
         case .std, .members: .seconds(48)
-        case .wide: .seconds(20)
+        case .scarce, .wide: .seconds(20)
         case .long: .seconds(86_000)
         }
     }
@@ -36,7 +39,7 @@ public enum Profile: String, CaseIterable, Sendable {
     var operations: ClosedRange<Int> {
         switch self {
         case .lite: 60...200
-        case .std, .members: 150...800
+        case .std, .members, .scarce: 150...800
         case .wide: 60...200
         case .long: 5_000...20_000
         }
@@ -46,6 +49,7 @@ public enum Profile: String, CaseIterable, Sendable {
     var faultsOfAKind: Int {
         switch self {
         case .lite: 8
+        case .scarce: 5
         case .std, .members, .wide: 12
         case .long: 40
         }
@@ -56,7 +60,7 @@ public enum Profile: String, CaseIterable, Sendable {
         switch self {
         case .lite: .seconds(5)
         case .std, .members, .long: .seconds(20)
-        case .wide: .seconds(8)
+        case .scarce, .wide: .seconds(8)
         }
     }
 }
@@ -115,6 +119,17 @@ public enum FaultFamily: String, CaseIterable, Sendable {
     case clientCuts
     /// Several things happen in an order in which known bugs show.
     case scenes
+    /// Lines carry little.
+    case thinLines
+    /// Memory runs out.
+    case littleMemory
+    /// Machines get each other's disks.
+    case swappedDisks
+    /// A member runs the first release.
+    case oldRelease
+
+    /// Whether only runs of the profile `scarce` have it.
+    var isScarce: Bool { [.thinLines, .littleMemory, .swappedDisks, .oldRelease].contains(self) }
 
     /// Those of a profile.
     static func all(in profile: Profile) -> [FaultFamily] {

@@ -51,11 +51,12 @@ extension Simulation {
             .diskError(let target, _, _), .damage(let target, _), .stepWall(let target, _),
             .drift(let target, _), .cutClients(let target), .transfer(_, let target),
             .loseDisk(let target), .putBack(let target), .partition(.isolate(let target, _, _)),
-            .partition(.duo(let target, _)),
+            .partition(.duo(let target, _)), .thinLine(let target, _), .littleMemory(let target, _),
             .flapping(.isolate(let target, _, _), _), .flapping(.duo(let target, _), _):
             target
         case .rush(_, _, let target): target
-        case .partition, .flapping, .clog, .reset, .loss, .delay, .repeats: nil
+        case .oldRelease: .all
+        case .partition, .flapping, .clog, .reset, .loss, .delay, .repeats, .swapDisks: nil
         }
     }
 
@@ -79,6 +80,10 @@ extension Simulation {
             running.cuts = [network.place(from, to)]
             network.links[network.place(from, to)].clogs += 1
         case .reset(let a, let b): reset(a, b)
+        case .swapDisks(let a, let b):
+            for index in [a, b] { crash(nodes[index], .power, for: fault.lasts) }
+            start(nodes[a], withDiskOf: nodes[b])
+            start(nodes[b], withDiskOf: nodes[a])
         case .loss(let rate): network.extraLoss += rate
         case .delay(let span): network.extraDelay = network.extraDelay + span
         case .repeats(let span): network.extraCopies.append(span)
@@ -123,6 +128,9 @@ extension Simulation {
             loseDisk(node)
             planStart(node, after: fault.lasts)
         case .putBack: if mayLose(node) { node.copy = node.disk.snapshot() }
+        case .thinLine(_, let rate): network.limitLine(of: node.index, to: rate)
+        case .littleMemory(_, let left): limitMemory(of: node, toMore: left)
+        case .oldRelease: node.settings.replicaLimits.leastLevel = .first
         default: break
         }
     }
@@ -162,6 +170,8 @@ extension Simulation {
         case .cutClients: node.clientCuts -= 1
         case .stepWall(_, let amount): if fault.lasts > .zero { node.clock.stepWall(by: -amount) }
         case .putBack: putBack(node)
+        case .thinLine: network.limitLine(of: node.index, to: nil)
+        case .littleMemory: limitMemory(of: node, toMore: nil)
         default: break
         }
     }

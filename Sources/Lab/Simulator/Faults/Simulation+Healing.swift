@@ -20,13 +20,15 @@ struct Progress {
     var probed = 0
     /// What is tried when all is well again.
     var trial: Trial?
+    /// The trouble that one machine is in.
+    var ordeal: RunningOrdeal?
     /// What was tried.
     var tried: [Trial.Kind] = []
 }
 
 /// Something that a cluster in which all is well must stand.
 struct Trial {
-    enum Kind { case cut, calm, transfer }
+    enum Kind { case cut, calm, transfer, ordeal }
 
     var kind: Kind
     /// The node that must lead, and the term if it has led before.
@@ -95,7 +97,7 @@ extension Simulation {
         calm(node)
     }
 
-    private func heal(_ node: SimulatedNode) {
+    func heal(_ node: SimulatedNode) {
         calm(node)
         if node.state == .paused { resume(node) }
         if node.state == .running {
@@ -115,6 +117,8 @@ extension Simulation {
         node.disk.die(after: 1 << 40)
         node.restartAfterDiskDeath = nil
         node.clientCuts = 0
+        network.limitLine(of: node.index, to: nil)
+        limitMemory(of: node, toMore: nil)
         (node.loopStallsUntil, node.diskStallsUntil) = (0, 0)
     }
 
@@ -240,6 +244,7 @@ extension Simulation {
         }
         guard probe(until: limit) else { return }
         if let trial = progress.trial { return look(at: trial) }
+        if let ordeal = progress.ordeal { return look(at: ordeal) }
         if let reason = openChange ?? whyNotSettled() {
             if time > limit { fail("V3", "\(reason): \(states)") }
             return

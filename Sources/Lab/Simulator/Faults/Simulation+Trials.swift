@@ -8,6 +8,10 @@ import Replication
 extension Simulation {
     /// Begins with what is still to be tried. False if nothing is.
     func beginTrial() -> Bool {
+        if plan.ordeal != nil, !progress.tried.contains(.ordeal) {
+            begin(Trial(kind: .ordeal, leader: leader?.index ?? 0, at: time))
+            return true
+        }
         if plan.endsWithCut, !progress.tried.contains(.cut), beginCut() { return true }
         guard plan.endsWithTransfer, !progress.tried.contains(.transfer) else { return false }
         // Nodes may still wait for answers that were lost with the last faults.
@@ -21,7 +25,10 @@ extension Simulation {
     /// Looks how a trial goes.
     func look(at trial: Trial) {
         switch trial.kind {
-        case .calm: if time - trial.at > 2_500_000_000 { progress.trial = nil }
+        case .calm, .ordeal:
+            guard time - trial.at > 2_500_000_000 else { return }
+            progress.trial = nil
+            if trial.kind == .ordeal, let ordeal = plan.ordeal { begin(ordeal) }
         case .transfer: lookTransfer(trial)
         case .cut: lookCut(trial)
         }

@@ -15,10 +15,13 @@ struct Network {
     var extraCopies: [Instant.Span] = []
     /// Delays by planned faults.
     var extraDelay = Instant.Span.zero
+    /// Each machine's line, while it carries little.
+    var thinLines: [(outward: ThinLine, inward: ThinLine)?]
 
     init(count: Int, plan: NetworkPlan, seed: UInt64) {
         self.count = count
         self.plan = plan
+        thinLines = Array(repeating: nil, count: count)
         var random = SeededGenerator(seed: seed)
         for _ in 0..<count * count { links.append(SimulatedLink(seed: random.next())) }
     }

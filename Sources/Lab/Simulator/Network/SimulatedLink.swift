@@ -58,7 +58,8 @@ struct Post {
     /// The sender's life.
     var life = 0
     var batch: UInt64 = 0
-    var sent: Int64 = 0
+    /// When it was sent, or until when it moves over a thin line.
+    var moved: Int64 = 0
     var body: [UInt8] = []
     /// The answer on its way; nil if it is without messages.
     var answer: [UInt8]?

@@ -64,8 +64,8 @@ extension Simulation {
         travel(.ask(fetch: Int32(place), generation: state.generation), on: link)
     }
 
-    private func travel(_ due: Due, on link: Int) {
-        let arrival = network.arrival(on: link, at: time)
+    private func travel(_ due: Due, bytes: Int = 0, on link: Int) {
+        let arrival = network.arrival(on: link, at: time) + network.carry(bytes, on: link, at: time)
         if network.links[link].clogs > 0 {
             network.links[link].held.append(due)
         } else {
@@ -106,7 +106,7 @@ extension Simulation {
                 at: network.arrival(on: link, at: time))
         }
         network.fetches[place].part = (bytes, offset, total)
-        travel(.part(fetch: Int32(place), generation: generation), on: link)
+        travel(.part(fetch: Int32(place), generation: generation), bytes: bytes?.count ?? 0, on: link)
     }
 
     func arrivePart(_ place: Int, _ generation: Int32) {

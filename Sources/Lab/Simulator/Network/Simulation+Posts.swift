@@ -1,9 +1,9 @@
 // Requests between nodes, as the transport of production carries them: a POST with a batch of messages, whose
 // answer may hold messages too.
 //
-// A request takes at most two seconds. When connecting to a peer has failed, requests to it fail at once for
-// a little while. A sender is told that a request certainly never arrived only if that is so; it is often
-// not told although it is so.
+// A request may stand still for two seconds. When connecting to a peer has failed, requests to it fail at
+// once for a little while. A sender is told that a request certainly never arrived only if that is so; it is
+// often not told although it is so.
 
 import NodeCore
 import Primitives
@@ -23,7 +23,7 @@ extension Simulation {
         hash.add(from << 48 | to << 32 | body.count)
         hash.add(body.suffix(3).reduce(0) { $0 << 8 | Int($1) })
         let id = network.posts.insert(
-            Post(from: from, to: to, life: node.life, batch: envelope.batch, sent: time, body: body))
+            Post(from: from, to: to, life: node.life, batch: envelope.batch, moved: time, body: body))
         track(id, on: link)
         if network.links[link].restsUntil > time { return breaks(id, after: 1_000, reached: false) }
         let target = nodes[to]
@@ -50,7 +50,7 @@ extension Simulation {
             }
             return lose(id, .request)
         }
-        let arrival = network.arrival(on: link, at: time)
+        let arrival = carry(id, bytes: network.posts[id].body.count, on: link)
         travel(.request(post: id.place, generation: id.generation, copy: 0), id, on: link, at: arrival)
         if plan.breaks > 0, network.links[link].random.chance(plan.breaks) {
             // The sender gives the connection up, perhaps before the request arrives.
@@ -71,6 +71,13 @@ extension Simulation {
             travel(copy, id, on: link, at: later)
             if isObserved { emit(.duplicated(transit(id, .request))) }
         }
+    }
+
+    /// When a request or its answer arrives. The sender's patience begins anew with all that moves.
+    private func carry(_ id: PostID, bytes: Int, on link: Int) -> Int64 {
+        let span = network.carry(bytes, on: link, at: time)
+        if span > 0 { network.posts[id].moved = time + span }
+        return network.arrival(on: link, at: time) + span
     }
 
     /// Puts something on its way, or holds it up.
@@ -181,7 +188,7 @@ extension Simulation {
             }
             return lose(id, .answer)
         }
-        let arrival = network.arrival(on: link, at: time)
+        let arrival = carry(id, bytes: post.answer?.count ?? 0, on: link)
         travel(.answer(post: id.place, generation: id.generation), id, on: link, at: arrival)
     }
 
@@ -283,12 +290,12 @@ extension Simulation {
         var rest: [PostID] = []
         var late: [PostID] = []
         for id in network.links[link].open where network.posts.contains(id) && !network.posts[id].isClosed {
-            if network.posts[id].sent + Self.sendTimeout <= time { late.append(id) } else { rest.append(id) }
+            if network.posts[id].moved + Self.sendTimeout <= time { late.append(id) } else { rest.append(id) }
         }
         network.links[link].open = rest
         network.links[link].isSwept = !rest.isEmpty
-        if let first = rest.first {
-            queue.add(.sweep(link: Int32(link)), at: network.posts[first].sent + Self.sendTimeout)
+        if let first = rest.map({ network.posts[$0].moved }).min() {
+            queue.add(.sweep(link: Int32(link)), at: min(first, time) + Self.sendTimeout)
         }
         for id in late where network.posts.contains(id) && !network.posts[id].isClosed {
             if isObserved { emit(.timedOut(transit(id, .request))) }

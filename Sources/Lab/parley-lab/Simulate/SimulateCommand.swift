@@ -66,6 +66,7 @@ extension Profile {
         case .lite: self = .lite
         case .std: self = .std
         case .members: self = .members
+        case .scarce: self = .scarce
         case .wide: self = .wide
         case .long: self = .long
         }

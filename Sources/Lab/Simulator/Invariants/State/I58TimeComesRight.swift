@@ -9,7 +9,7 @@ import Replication
 final class TimeComesRight: Invariant {
     static let name = "I58"
     static let promise = "A clock that was set right sets the log's time right within seconds."
-    let facts: FactKinds = [.committed]
+    let facts: FactKinds = [.committed, .fault]
 
     private struct Ahead {
         var term: Term
@@ -19,9 +19,12 @@ final class TimeComesRight: Invariant {
     }
 
     private var leaders: [Int: Ahead] = [:]
+    /// Then the log's time has to wait for true time (I62).
+    private var hasOldMember = false
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .committed(let place) = fact else { return }
+        if case .fault(.oldRelease, _) = fact { hasOldMember = true }
+        guard case .committed(let place) = fact, !hasOldMember else { return }
         let node = chronicle.nodes[place]
         let ahead = node.now.state.lastTime.milliseconds - node.wall.milliseconds
         guard let options = chronicle.source?.queues(of: place).options else { return }
