@@ -436,6 +436,17 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         #expect(changed == [bytes("b/1"), bytes("b/x/1"), bytes("b/x/2")])
     }
 
+    @Test func `more users than are remembered write in turns, each by his own rights`() {
+        var store = GuardedStore()
+        for number in 0..<300 { store.add("u\(number)", [grant(.read, .write, to: "kv:\(number)")]) }
+        func isDenied(_ user: Int, _ key: Int) -> Bool {
+            store.apply(.increment(key: bytes("\(key)"), by: 1), by: "u\(user)").isDenied
+        }
+        for user in 0..<300 { #expect(!isDenied(user, user) && isDenied(user, user + 1)) }
+        store.add("u299", [])
+        #expect(isDenied(299, 299))
+    }
+
     @Test(arguments: [0, 9]) func `shows no other keys of the past either`(deletionsAtOnce: Int) throws {
         var limits = Limits()
         limits.deletionsAtOnce = deletionsAtOnce

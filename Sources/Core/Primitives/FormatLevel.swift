@@ -24,6 +24,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let provenPeers = FormatLevel(2)
     /// From this one on, there are users, roles, tokens, limits and quotas.
     public static let users = FormatLevel(2)
+    /// From this one on, leases learn step by step that very many of their keys were deleted.
+    public static let sweptLeases = FormatLevel(2)
     /// What this build reads.
     public static let newest = FormatLevel(2)
 

@@ -148,7 +148,8 @@ public struct Grant: Sendable, Hashable {
     func concerns(_ right: Right, _ kind: ThingKind) -> Bool {
         guard self.kind == nil || self.kind == kind else { return false }
         // Who may not read may not do either what would show the same.
-        return isDenial ? !rights.isDisjoint(with: right.implied) : widened.contains(Rights([right]))
+        return isDenial
+            ? !rights.isDisjoint(with: right.implied) : widened.contains(Rights(CollectionOfOne(right)))
     }
 
     /// Whether it is about the thing with this name.

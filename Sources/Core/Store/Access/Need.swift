@@ -30,8 +30,19 @@ package struct Judge: Sendable {
 
     init(_ who: Principal, _ permissions: Permissions?) { (self.who, self.permissions) = (who, permissions) }
 
+    var isKnown: Bool { if case .some = permissions { true } else { false } }
+
     package func demandIdentity() throws(AccessRefusal) {
-        if permissions == nil { throw .unknownPrincipal }
+        if !isKnown { throw .unknownPrincipal }
+    }
+
+    /// Why he is refused what needs all of this; nil if he is not.
+    package func refusal(of needs: [Need]) -> AccessRefusal? {
+        do throws(AccessRefusal) {
+            try demandIdentity()
+            for need in needs { try demand(need) }
+            return nil
+        } catch { return error }
     }
 
     package func demand(_ need: Need) throws(AccessRefusal) {
@@ -90,13 +101,11 @@ extension Keyspace {
 
     /// Why somebody may not have an operation carried out; nil if he may.
     func denial(
-        of operation: borrowing OperationView, behind fences: [Fence], by text: String
+        of operation: borrowing OperationView, behind fences: [Fence], by judge: Judge
     ) -> Refusal? {
-        let who = Principal(text)
         // Users are kept from strangers as soon as there are any.
-        let counts = unsafe operation.isAboutAccess || access.isEnabled
-        guard who != .node, counts else { return nil }
-        let judge = judge(who)
+        let counts = unsafe access.isEnabled || operation.isAboutAccess
+        guard counts, judge.isKnown || judge.who != .node else { return nil }
         do throws(AccessRefusal) {
             for fence in fences { try judge.demand(.read, fence.seat) }
             try unsafe demand(operation, of: judge)
@@ -177,7 +186,7 @@ extension Keyspace {
         switch command {
         // Only nodes say these.
         case .timers, .agree, .abandon: nil
-        case .lease(let command): needs(of: command)
+        case .lease(let command): needs(of: command, by: judge)
         case .history: [Need(.admin, .cluster)]
         case .cancel(.id): [Need(.write, .requests)]
         case .cancel(.key(_, let principal)):
@@ -201,9 +210,16 @@ extension Keyspace {
     }
 
     /// With a lease everything ends that is under it, the keys of others too.
-    private func needs(of command: LeaseCommand) -> [Need] {
+    private func needs(of command: LeaseCommand, by judge: Judge) -> [Need] {
         func end(_ id: String) -> [Need] {
-            [Need(.acquire, .leases, id)] + keys(ofLease: id).map { Need(.write, .kv, .name($0)) }
+            var needs = [Need(.acquire, .leases, id)]
+            // There may be very many: the first that is forbidden is enough.
+            forEachKey(ofLease: id) { row in
+                guard unsafe (try? judge.demand(.write, row.record.key)) == nil else { return true }
+                needs.append(Need(.write, .kv, .name(row.key)))
+                return false
+            }
+            return needs
         }
         switch command {
         case .grant(let terms):

@@ -44,7 +44,7 @@ public struct Command: Sendable, Equatable {
 
     /// The command in its binary form.
     public func encode() -> [UInt8] {
-        var writer = ByteWriter(capacity: 64 + operation.payloadCount)
+        var writer = ByteWriter(capacity: 64 + principal.utf8.count + operation.payloadCount)
         writer.byte(Command.formatVersion)
         writer.fixed(requestID.high)
         writer.fixed(requestID.low)

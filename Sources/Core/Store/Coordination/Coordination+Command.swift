@@ -228,6 +228,7 @@ extension Keyspace {
                 count += 1
                 switch target {
                 case .lease(let id): expired.append(id)
+                case .sweep(let row): sweepLeasedKeys(after: row)
                 case .seatWait(let row): endWait(row)
                 case .seatDelay(let row): coordination.endDelay(row)
                 case .outcomes: coordination.endOutcomeHour()

@@ -354,6 +354,16 @@ extension Coordination {
         }
     }
 
+    /// Removes all rows that begin with `prefix`.
+    mutating func removeAll(_ prefix: RowKey) {
+        let parts = unsafe KeyRange.prefix(prefix.bytes).withPlaces {
+            unsafe rows.removeAll(from: $0, to: $1, inPartsOf: Limits.sweepCount)
+        }
+        for place in unsafe parts.indices {
+            unsafe DeletedRecords(parts[place]).forEach { byteCount -= $0.keyCount + $0.valueCount }
+        }
+    }
+
     /// Calls `body` for each row that begins with `prefix`, in their order, from the one after `last` on,
     /// until it says false.
     func forEach(
@@ -365,7 +375,7 @@ extension Coordination {
         }
     }
 
-    private func forEachRecord(_ prefix: RowKey, after last: RowKey? = nil, _ body: (Record) -> Bool) {
+    func forEachRecord(_ prefix: RowKey, after last: RowKey? = nil, _ body: (Record) -> Bool) {
         let start = last.map { $0.bytes + [0] } ?? prefix.bytes
         unsafe start.withUnsafeBytes { start in
             unsafe prefix.bytes.withUnsafeBytes { prefix in

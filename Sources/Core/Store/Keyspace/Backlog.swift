@@ -9,9 +9,14 @@ import Primitives
 @safe final class DeletedRecords: Sendable {
     /// Owned by this list, and never changed.
     nonisolated(unsafe) let all: [Unmanaged<Record>]
+    /// Whether the end of each one's lease is the cause.
+    let endedWithLeases: Bool
 
     /// Takes over the references.
-    init(_ records: [Unmanaged<Record>]) { unsafe all = unsafe records }
+    init(_ records: [Unmanaged<Record>], endedWithLeases: Bool = false) {
+        unsafe all = unsafe records
+        self.endedWithLeases = endedWithLeases
+    }
 
     deinit { for place in unsafe all.indices { unsafe all[place].release() } }
 
@@ -115,7 +120,7 @@ extension Keyspace {
 
     /// Notes that a value was written, and what it took the place of, the reference to which is taken over.
     mutating func remember(written record: Unmanaged<Record>, over old: Unmanaged<Record>?) {
-        guard backlog.isEmpty else {
+        guard backlog.isEmpty || isPlanted(.writeOvertakesBacklog) else {
             let (row, old) = unsafe (Row(record), old.map { unsafe Row($0.takeRetainedValue()) })
             return backlog.append(.written(row, over: old), at: lastTime)
         }
@@ -172,7 +177,8 @@ extension Keyspace {
         var marks: [Unmanaged<Record>] = unsafe []
         unsafe marks.reserveCapacity(records.count)
         records.forEach { record in
-            let mark = unsafe Record.tombstone(key: record.key, modRevision: revision)
+            let mark = unsafe Record.tombstone(
+                key: record.key, modRevision: revision, cause: records.endedWithLeases ? record.lease : nil)
             unsafe marks.append(mark)
             unsafe events.append(
                 revision: revision, time: time, record: mark, superseded: .passRetained(record),

@@ -45,13 +45,14 @@ extension Keyspace {
         let once = unsafe command.once
         let fences = unsafe command.fences
         let outcome: Outcome
-        let who =
-            unsafe !access.isFounded && once == nil ? "" : String(decoding: command.principal, as: UTF8.self)
-        if access.isFounded, let denial = unsafe denial(of: command.operation, behind: fences, by: who) {
+        let sender = unsafe access.isFounded || once != nil ? principal(named: command.principal) : nil
+        if access.isFounded, let sender,
+            let denial = unsafe denial(of: command.operation, behind: fences, by: sender.judge)
+        {
             // It is not remembered under its key: it may be allowed when it comes again.
             outcome = .refused(denial)
         } else if once != nil || coordination.outcomes.count > 0 {
-            let principal = Principal(who).user
+            let principal = sender?.who.user ?? ""
             if isPlanted(.fencesBeforeOutcomes), let refusal = refusal(of: fences) {
                 outcome = .refused(refusal)
             } else if let known = knownOutcome(of: id, once, principal: principal) {
@@ -177,11 +178,15 @@ extension Keyspace {
             ).map { unsafe DeletedRecords($0) }
         }
         if !removed.isEmpty { revision = revision.next }
-        var count = 0
+        var (count, leased) = (0, 0)
         for records in removed {
             count += records.count
-            records.forEach { retire($0) }
+            records.forEach {
+                retire($0)
+                if $0.leaseCount > 0 { leased += 1 }
+            }
         }
+        if leased > 0 { detach(removed, leased: leased) }
         remember(deleted: removed, count: count)
         return .deleted(count: count, revision: revision, previous: nil)
     }
@@ -284,21 +289,22 @@ extension Keyspace {
     }
 
     /// Writes a value at ``revision``, which the caller has raised, under the lease with this id, or none.
+    /// `isDetached` says that the lease which the key was under has no row of it any more.
     mutating func write(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, type: UnsafeRawBufferPointer? = nil,
-        lease: UnsafeRawBufferPointer? = nil
+        lease: UnsafeRawBufferPointer? = nil, isDetached: Bool = false
     ) -> Written {
         let spot = unsafe current.spot(at: Place(key))
         let old = unsafe current.element(at: spot)
         var (createRevision, version) = (revision, UInt64(1))
-        var oldLease: String?
+        var oldLease: UnsafeRawBufferPointer?
         logicalBytes += value.count
         if let old = unsafe old {
             unsafe old._withUnsafeGuaranteedRef { old in
                 createRevision = old.createRevision
                 version = old.version + 1
                 logicalBytes -= old.valueCount
-                if old.leaseCount > 0 { oldLease = unsafe String(decoding: old.lease, as: UTF8.self) }
+                if old.leaseCount > 0, !isDetached { unsafe oldLease = unsafe old.lease }
                 keep(old)
             }
         } else {
@@ -318,37 +324,34 @@ extension Keyspace {
     }
 
     private mutating func moveKey(
-        _ key: UnsafeRawBufferPointer, from old: String?, to new: UnsafeRawBufferPointer?
+        _ key: UnsafeRawBufferPointer, from old: UnsafeRawBufferPointer?, to new: UnsafeRawBufferPointer?
     ) {
-        let new = unsafe new.map { unsafe String(decoding: $0, as: UTF8.self) } ?? ""
-        // Byte by byte: ids that Unicode holds for equal are different leases.
-        if let old, !old.utf8.elementsEqual(new.utf8) { unsafe detach(key, fromLease: old) }
-        if !new.isEmpty { unsafe coordination.set(RowKey(.leasedKey, new, key)) }
+        let new = unsafe new ?? UnsafeRawBufferPointer(start: nil, count: 0)
+        if let old = unsafe old, unsafe !old.elementsEqual(new) { unsafe detach(key, fromLease: old) }
+        if new.count > 0 {
+            unsafe coordination.set(RowKey(.leasedKey, String(decoding: new, as: UTF8.self), key))
+        }
     }
 
-    /// Deletes a key that exists at ``revision``, which the caller has raised; `cause` is the lease whose end
-    /// is the cause.
-    mutating func erase(_ key: UnsafeRawBufferPointer, cause: String? = nil) -> Unmanaged<Record> {
+    /// Deletes a key that exists at ``revision``, which the caller has raised.
+    mutating func erase(_ key: UnsafeRawBufferPointer) -> Unmanaged<Record> {
         let old = unsafe current.removeExisting(at: Place(key))
-        var cause = cause ?? ""
-        let mark = cause.withUTF8 {
-            unsafe Record.tombstone(key: key, modRevision: revision, cause: UnsafeRawBufferPointer($0))
+        unsafe old._withUnsafeGuaranteedRef { old in
+            retire(old)
+            if old.leaseCount > 0 { unsafe detach(key, fromLease: old.lease) }
         }
-        unsafe old._withUnsafeGuaranteedRef { retire($0, cause: cause) }
-        unsafe remember(deleted: old, mark: mark)
+        unsafe remember(deleted: old, mark: Record.tombstone(key: key, modRevision: revision))
         return unsafe old
     }
 
-    /// What was taken out of the current versions counts as history, and so does the mark of its deletion.
-    private mutating func retire(_ old: Record, cause: String = "") {
+    /// What was taken out of the current versions counts as history, and so does the mark of its deletion,
+    /// which names a cause of so many bytes.
+    mutating func retire(_ old: Record, causeCount: Int = 0) {
         let size = old.keyCount + old.valueCount
         logicalBytes -= size
         if !quotas.isEmpty { unsafe noteGrowth(of: old.key, by: -size) }
-        if old.leaseCount > 0 {
-            unsafe detach(old.key, fromLease: String(decoding: old.lease, as: UTF8.self))
-        }
         keep(old)
-        historyBytes += Record.overhead + old.keyCount + cause.utf8.count
+        historyBytes += Record.overhead + old.keyCount + causeCount
         historyCount += 1
     }
 

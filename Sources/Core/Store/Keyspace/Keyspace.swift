@@ -31,6 +31,8 @@ public struct Keyspace: Sendable {
     public internal(set) var memberList = ClusterMembers()
     /// Who may do what.
     public internal(set) var access = Access()
+    /// Who has sent commands lately. No part of the state.
+    var recentPrincipals: [KnownPrincipal?] = []
     /// How much may be stored under some prefixes.
     var quotas: [Quota] = []
     /// On whose behalf this copy is read; nil: everything is shown.

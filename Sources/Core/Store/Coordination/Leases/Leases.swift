@@ -132,14 +132,6 @@ extension Keyspace {
         coordination.things(.lease, after: cursor, limit: limit)
     }
 
-    /// The keys that end with a lease, in their order.
-    public func keys(ofLease id: String, limit: Int = .max) -> [[UInt8]] {
-        let prefix = RowKey(.leasedKey, id)
-        let keys = coordination.keys(prefix, limit: viewer == nil ? limit : .max)
-            .map { [UInt8]($0.bytes.dropFirst(prefix.bytes.count)) }
-        return viewer == nil ? keys : Array(keys.filter { shows($0) }.prefix(limit))
-    }
-
     /// The rows of what is held under a lease.
     func holds(ofLease id: String) -> [RowKey] {
         let prefix = RowKey(.leasedHold, id)
@@ -181,7 +173,7 @@ extension Keyspace {
 
     /// Ends leases, with their keys at one revision and their holds. Ids that are not known are passed over.
     mutating func endLeases(_ ids: [String], haveExpired: Bool = false) -> (keys: Int, holds: Int) {
-        var doomed: [(key: [UInt8], id: String, isDeleted: Bool)] = []
+        var ended: [Lease] = []
         var holdCount = 0
         for id in ids {
             guard let lease = lease(id) else { continue }
@@ -189,9 +181,7 @@ extension Keyspace {
             coordination.remove(RowKey(.lease, id))
             coordination.news.append(.changed(RowKey(.lease, id)))
             coordination.news.append(.stepped(.lease(id, haveExpired ? .expired : .revoked)))
-            for key in keys(ofLease: id) where !(haveExpired && isPlanted(.expiryLeavesKeys)) {
-                doomed.append((key, id, lease.terms.end == .delete))
-            }
+            if !(haveExpired && isPlanted(.expiryLeavesKeys)) { ended.append(lease) }
             for hold in holds(ofLease: id) {
                 coordination.remove(RowKey(.leasedHold, id, hold.bytes))
                 coordination.endHold(
@@ -199,24 +189,7 @@ extension Keyspace {
                 holdCount += 1
             }
         }
-        guard !doomed.isEmpty else { return (0, holdCount) }
-        revision = revision.next
-        for (key, id, isDeleted) in doomed.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-            unsafe key.withUnsafeBytes { key in
-                if isDeleted {
-                    _ = unsafe erase(key, cause: id)
-                } else if let row = unsafe current.find(Place(key)).map({ unsafe Row($0) }) {
-                    _ = unsafe row.withValue { unsafe write(key: key, value: $0) }
-                }
-            }
-        }
-        return (doomed.count, holdCount)
-    }
-
-    /// A key is not under this lease any more.
-    mutating func detach(_ key: UnsafeRawBufferPointer, fromLease id: String) {
-        unsafe coordination.remove(RowKey(.leasedKey, id, key))
-        endIfUnused(id)
+        return (endKeys(of: ended), holdCount)
     }
 
     /// A private lease ends with the last of what is under it.

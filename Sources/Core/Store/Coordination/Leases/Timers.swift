@@ -10,6 +10,8 @@ public import Primitives
 enum TimerTarget: Equatable, Sendable {
     /// The lease with this id expires.
     case lease(String)
+    /// The rows of leased keys after this one are looked through for those that were left behind.
+    case sweep(after: RowKey)
     /// The time of the waiter in this row is up.
     case seatWait(RowKey)
     /// The delay is over after which the thing with this row is given to others.
@@ -50,6 +52,7 @@ struct TimerRow: Coded, Equatable, Sendable {
         let code = try reader.byte()
         switch code {
         case 1: target = .lease(try reader.string())
+        case 2: target = .sweep(after: RowKey(bytes: [UInt8](try reader.sized())))
         case 10: target = .seatWait(RowKey(bytes: [UInt8](try reader.sized())))
         case 11: target = .seatDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 40: target = .outcomes
@@ -69,6 +72,7 @@ struct TimerRow: Coded, Equatable, Sendable {
     package func encode(into writer: inout ByteWriter) {
         switch target {
         case .lease(let id): writer.form(1, id)
+        case .sweep(let row): writer.form(2, row.bytes)
         case .seatWait(let row): writer.form(10, row.bytes)
         case .seatDelay(let row): writer.form(11, row.bytes)
         case .outcomes: writer.byte(40)

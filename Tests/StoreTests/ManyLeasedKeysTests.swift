@@ -1,0 +1,83 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+/// Very many keys under leases that go at once.
+@Suite struct ManyLeasedKeysTests {
+    private static let count = Limits.detachedAtOnce + 100
+
+    /// Every other key below `t/` is under the lease `a`, the others have leases of their own.
+    private func filled(at level: FormatLevel) -> Keyspace {
+        var keyspace = Keyspace()
+        keyspace.agreedLevel = level
+        keyspace.grant("a")
+        keyspace.put("stays", "1", under: .existing("a"))
+        for number in 0..<Self.count {
+            keyspace.put("t/\(number)", "1", under: number % 2 == 0 ? .existing("a") : .own(milliseconds: 9))
+        }
+        return keyspace
+    }
+
+    /// Fires the timers of the sweep until there is none. Answers how many there were.
+    private func sweep(_ keyspace: inout Keyspace) -> Int {
+        var due: [UInt64] = []
+        keyspace.coordination.forEachTimer { number, duration, _ in if duration == 1 { due.append(number) } }
+        guard !due.isEmpty else { return 0 }
+        keyspace.fire(due)
+        return 1 + sweep(&keyspace)
+    }
+
+    @Test(arguments: [(FormatLevel.first, 0), (.sweptLeases, 3)])
+    func `leases learn of a deleted range step by step, where all members know how`(
+        level: FormatLevel, steps: Int
+    ) {
+        var keyspace = filled(at: level)
+        _ = keyspace.apply(.deleteRange(.prefix(Array("t/".utf8))))
+        #expect(keyspace.count == 1 && keyspace.keys(under: "a") == ["stays"])
+        #expect(sweep(&keyspace) == steps)
+        #expect(keyspace.leases(limit: .max).map(\.id) == ["a"])
+        keyspace.checkLeases()
+    }
+
+    @Test(arguments: [false, true])
+    func `a key that is written again before the sweep belongs to its new lease alone`(sweepsFirst: Bool)
+        throws
+    {
+        var keyspace = filled(at: .sweptLeases)
+        let own = try #require(keyspace.lease(ofKey: "t/1").flatMap { keyspace.lease($0) })
+        _ = keyspace.apply(.deleteRange(.prefix(Array("t/".utf8))))
+        keyspace.grant("b")
+        keyspace.put("t/0", "2")
+        keyspace.put("t/1", "2")
+        keyspace.put("t/2", "2", under: .existing("b"))
+        keyspace.put("t/4", "2", under: .existing("a"))
+        if sweepsFirst { _ = sweep(&keyspace) }
+        keyspace.fire([own.timer])
+        keyspace.lease(.revoke(id: "a"))
+        #expect(try keyspace.range(.all).get().items.map { string($0.key) } == ["t/0", "t/1", "t/2"])
+        _ = sweep(&keyspace)
+        keyspace.checkLeases()
+    }
+
+    @Test(arguments: [0, 2, 3, 100])
+    func `leases end alike in parts of any size`(deletionsAtOnce: Int) {
+        var limits = Limits()
+        limits.deletionsAtOnce = deletionsAtOnce
+        var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
+        let timers = [keyspace.grant("b"), keyspace.grant("r", end: .release), keyspace.grant("a")]
+            .map(\.timer)
+        for (key, lease) in "aab-arbb".enumerated() {
+            keyspace.put("\(key)", "v", under: lease == "-" ? .kept : .existing("\(lease)"))
+        }
+        keyspace.fire(timers)
+        #expect(keyspace.isHistoryComplete == (deletionsAtOnce == 100))
+        #expect(
+            keyspace.changeText(from: 10) == "10:-0(a) 10:-1(a) 10:-2(b) 10:-4(a) 10:5=v 10:-6(b) 10:-7(b)")
+        #expect(keyspace.count == 2)
+        keyspace.checkLeases()
+        // What was counted for the marks is what is freed with them.
+        keyspace.beginNewHistory()
+        #expect(keyspace.historyBytes == 0 && keyspace.historyCount == 0)
+    }
+}
