@@ -32,6 +32,8 @@ extension EasyHandle {
     func use(_ files: ClientFiles) {
         if let authorities = files.authorities {
             set(CURLOPT_CAINFO, authorities)
+            // Beside the file, libcurl would believe the system's folder of authorities.
+            set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
             // Else libcurl goes by what it has read for a day.
             set(CURLOPT_CA_CACHE_TIMEOUT, 0)
         }

@@ -23,8 +23,11 @@ public enum Secret {
     }
 
     /// Whether both are the same; how long that takes does not tell how much of them is.
-    public static func isSame(_ a: [UInt8], _ b: [UInt8]) -> Bool {
-        a.count == b.count && CRYPTO_memcmp(a, b, a.count) == 0
+    public static func isSame(_ a: [UInt8], _ b: [UInt8]) -> Bool { isSame(a[...], b) }
+
+    /// The same of a part of some bytes.
+    public static func isSame(_ a: ArraySlice<UInt8>, _ b: [UInt8]) -> Bool {
+        a.count == b.count && a.withUnsafeBytes { CRYPTO_memcmp($0.baseAddress, b, b.count) == 0 }
     }
 
     /// The hash of a password by scrypt (RFC 7914), with the binary logarithm of its N; nil if that can't be

@@ -105,9 +105,10 @@ final class Gate: Sendable {
         if visitor.certificate?.isNode == true { return nil }
         let proofs = proofs.withLock { $0 }
         guard !proofs.isEmpty else { return asksClients ? .unprovenPeer : nil }
-        guard peersProve.load(ordering: .relaxed) else { return nil }
+        // Releases that prove nothing speak no TLS either.
+        guard speaksTLS || peersProve.load(ordering: .relaxed) else { return nil }
         let shown = request.field("parley-peer-proof") ?? []
-        return proofs.contains { Secret.isSame(Array(shown), $0) } ? nil : .unprovenPeer
+        return proofs.contains { Secret.isSame(shown, $0) } ? nil : .unprovenPeer
     }
 
     /// What orchestrators ask, who have no certificates.
