@@ -99,7 +99,9 @@ wait "$holding" || true
 took=$(((${EPOCHREALTIME/./} - began) / 1000))
 check "both end within a second of the change ($took ms)" [ "$took" -lt 1000 ]
 check "the watch says why" grep -q permission_denied "$WORK/watch"
-check "and so does the lock" grep -q permission_denied "$WORK/hold"
+same "and so does the record" '["/watch",403]' \
+    "$(json "${R[@]}" "$b/audit?user=zoe&max=1" | jq -c '.items[0] | [.route, .status]')"
+check "and the lock" grep -q permission_denied "$WORK/hold"
 free() { [ "$(json "${R[@]}" "$a/locks/app" | jq .held)" = false ]; }
 check "which is free again" within 2 free
 
@@ -117,6 +119,29 @@ began=$SECONDS
 wait "$watching" || true
 check "a watch ends with its token" [ $((SECONDS - began)) -lt 8 ]
 same "which is nothing any more" 401 "$(status -H "$(bearer "$short")" "$c/kv/free")"
+
+# A node remembers the last token of each connection.
+in_a_row() { # in_a_row 'TOKEN METHOD PATH [BODY]'...: the statuses of requests over one connection
+    local request words all=()
+    for request; do
+        read -ra words <<<"$request"
+        all+=(--next -s -m 10 -o /dev/null -w '%{http_code}\n' -H "$(bearer "${words[0]}")" -X "${words[1]}" "$a${words[2]}")
+        [ -z "${words[3]:-}" ] || all+=(--json "${words[3]}")
+    done
+    curl "${all[@]:1}" | paste -sd ' '
+}
+role self '[{"resource":"kv:free","actions":["read","write"]},{"resource":"auth","actions":["admin"]}]'
+json "${R[@]}" -X PUT "$a/auth/users/self" --json '{"roles":["self"]}' >/dev/null
+own=$(json "${R[@]}" "$a/auth/tokens" --json '{"user":"self"}' | jq -r .token)
+same "another secret or another key does not pass behind a good request" "200 401 200 403" \
+    "$(in_a_row "$own GET /kv/free" "${own%?}x GET /kv/free" "$own GET /kv/free" "$own GET /kv/app/a")"
+same "nor does a right that is gone, or a token" "200 200 403 403 200 401" \
+    "$(in_a_row "$own PUT /kv/free 1" "$own"' PUT /auth/roles/self {"grants":[{"resource":"auth","actions":["admin"]}]}' \
+        "$own GET /kv/free" "$own PUT /kv/free 2" "$own DELETE /auth/tokens/$(cut -d- -f2 <<<"$own")" "$own GET /auth/whoami")"
+json "${R[@]}" -X DELETE "$a/auth/users/self" "$a/auth/roles/self" >/dev/null
+short=$(json "${R[@]}" "$a/auth/tokens" --json '{"ttl":"2s"}' | jq -r .token)
+same "or one whose time is over" "200 401" \
+    "$(json --rate 20/m -o /dev/null -w '%{http_code}\n' -H "$(bearer "$short")" "$a/kv/{free,free}" | paste -sd ' ')"
 
 # Nobody is locked out, and nobody guesses.
 same "the last administrator stays" last_administrator "$(code "${R[@]}" -X DELETE "$b/auth/users/root")"

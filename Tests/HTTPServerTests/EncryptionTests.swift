@@ -157,6 +157,33 @@ private final class Certificates {
         #expect(server.reaches { $0.openConnections == 0 })
     }
 
+    @Test func `those who stop shaking hands keep out nobody`() throws {
+        let certificates = try Certificates()
+        var limits = Limits()
+        limits.headTimeout = .seconds(600)
+        let server = try TestServer(limits: limits, secrets: try certificates.secrets())
+        let silent = try (0..<150).map { _ in try Client(server) }
+        for client in silent { _ = client.send([22, 3, 1]) }
+        #expect(server.reaches { $0.openConnections == silent.count })
+        var client = certificates.client()
+        #expect(try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
+        withExtendedLifetime(silent) {}
+    }
+
+    @Test func `bodies of all lengths come whole over a connection that is used much`() throws {
+        let certificates = try Certificates()
+        let server = try TestServer(secrets: try certificates.secrets())
+        var client = certificates.client()
+        let bytes = (0..<70_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
+        // Around what is fetched ahead, and over several records.
+        for count in Array(1_750...2_050) + stride(from: 14_000, to: bytes.count, by: 1_499) {
+            let body = Array(bytes[..<count])
+            #expect(
+                try client.perform(HTTPCall("PUT", "https://\(server.address)/x", body: body)).body == body)
+        }
+        #expect(server.now.counters.accepted == 1)
+    }
+
     @Test func `files that can't be used are named`() throws {
         let certificates = try Certificates()
         let folder = certificates.folder

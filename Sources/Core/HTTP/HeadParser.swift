@@ -227,9 +227,11 @@ struct HeadParser: Sendable {
             throw ProtocolError(.fieldsTooLarge, "there are too many header lines")
         }
         let value = trimmed(bytes, colon + 1..<content.upperBound)
-        for place in value where !isValueByte(bytes[place]) {
-            throw .bad("a header value has a control character")
-        }
+        // Without a way out of the loop, so that it takes many bytes at a time: tokens are long.
+        var faults: UInt8 = 0
+        let text = bytes.extracting(value)
+        for place in text.indices { faults |= isValueByte(text[place]) ? 0 : 1 }
+        guard faults == 0 else { throw .bad("a header value has a control character") }
         let name = content.lowerBound..<colon
         if lines.isEmpty { lines.reserveCapacity(8) }
         lines.append(
@@ -330,6 +332,13 @@ struct HeadParser: Sendable {
 /// The place of the first line feed at or after `start`.
 func firstLineFeed(_ bytes: Span<UInt8>, from start: Int) -> Int? {
     var place = start
+    let ones: UInt64 = 0x0101_0101_0101_0101
+    while place + 8 <= bytes.count {
+        // Eight at a time: a line feed becomes a zero, and nothing else begins to borrow.
+        let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: place, as: UInt64.self) ^ ones * 10
+        if (word &- ones) & ~word & (ones << 7) != 0 { break }
+        place += 8
+    }
     while place < bytes.count {
         if bytes[place] == 10 { return place }
         place += 1

@@ -102,6 +102,11 @@ public struct Request: Sendable {
         return values
     }
 
+    /// How many fields have this name.
+    public func countFields(named lowercaseName: StaticString) -> Int {
+        lines.count { named(lowercaseName, $0) }
+    }
+
     /// The value of the first field with this name as text, or nil if there is none or it is not UTF-8.
     public func fieldText(_ lowercaseName: StaticString) -> String? {
         field(lowercaseName).flatMap { String(checked: $0) }

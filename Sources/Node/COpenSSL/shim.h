@@ -13,13 +13,17 @@
 #include <openssl/x509v3.h>
 
 /// Settings for a server on sockets that don't block: a write may take a part of the bytes, which may have
-/// moved until it is repeated; idle connections keep no buffers; nobody begins another handshake.
+/// moved until it is repeated; idle connections keep no buffers; nobody begins another handshake. The chain is
+/// that of the certificate's file: OpenSSL would build and verify one in each handshake.
 static inline void parley_tls_prepare(SSL_CTX *context) {
     SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
-                                  SSL_MODE_RELEASE_BUFFERS);
+                                  SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
 }
+
+/// This connection keeps its buffers between records.
+static inline void parley_tls_keep_buffers(SSL *session) { SSL_clear_mode(session, SSL_MODE_RELEASE_BUFFERS); }
 
 /// A new private key on the curve P-256.
 static inline EVP_PKEY *parley_new_private_key(void) { return EVP_EC_gen("P-256"); }

@@ -33,6 +33,15 @@ extension HTTPServer {
         return true
     }
 
+    /// Decrypts what has come in this turn, all in a row. If the owner does not ask for that after the last
+    /// ``handle(_:at:on:into:)``, the requests come into the inbox with the end of the turn.
+    public mutating func decrypt(into inbox: inout [Inbound]) {
+        for place in fetched.indices {
+            if let index = table.index(of: fetched[place]) { receive(index, into: &inbox) }
+        }
+        fetched.removeAll(keepingCapacity: true)
+    }
+
     /// Goes on with the connections whose handshakes have ended.
     mutating func takeEncrypted(on poller: borrowing Poller) {
         handshakes?.ended.drain(into: &ended)

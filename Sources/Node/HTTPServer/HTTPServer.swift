@@ -65,6 +65,8 @@ public struct HTTPServer: ~Copyable {
     let admission: Admission?
     let handshakes: Handshakes?
     var ended: [Handshakes.Ended] = []
+    /// The connections whose records were read in this turn, and are still to be decrypted.
+    var fetched: [ConnectionID] = []
     let reserve: Reserve
     /// The connections with places in the reserve, in the order in which they came.
     var reserved: [UInt32] = []
@@ -170,6 +172,7 @@ public struct HTTPServer: ~Copyable {
         }
         if ready.isReadable && table[index].interest.contains(.read) {
             if handshakes != nil, beginsHandshake(index, on: poller) { return }
+            if table[index].fetch(through: buffer.bytes) { return fetched.append(table.id(at: index)) }
             receive(index, into: &inbox)
         } else if ready.hasFailed {
             drop(index, into: &inbox)

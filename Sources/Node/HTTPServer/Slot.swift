@@ -68,6 +68,11 @@ extension Slot {
         case broken
     }
 
+    /// Takes what has come for a later ``receive(into:at:)``. False: the connection is not encrypted.
+    mutating func fetch(through buffer: UnsafeMutableRawBufferPointer) -> Bool {
+        encryption?.fetch(through: buffer) != nil
+    }
+
     /// Reads once and hands what came to the protocol.
     mutating func receive(into buffer: UnsafeMutableRawBufferPointer, at moment: Moment) -> Input {
         switch encryption?.receive(into: buffer) ?? socket.receive(into: buffer) {

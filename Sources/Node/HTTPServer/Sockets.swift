@@ -12,6 +12,7 @@ extension HTTPServer {
     /// Answers go first, all of them. Of the streams only a bounded number has its turn; the others have it
     /// in the next calls, in order, and ``deadline`` is now.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
+        decrypt(into: &inbox)
         guard !touched.isEmpty || !streams.isEmpty else { return }
         advance(to: now)
         swap(&touched, &settling)

@@ -121,6 +121,11 @@ extension Descriptor {
 
     /// Reads what a socket has, up to the buffer's size, without blocking. The buffer must not be empty.
     public func receive(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
+        Self.receive(into: buffer, from: number)
+    }
+
+    /// The same for the number of a socket that somebody else owns.
+    public static func receive(into buffer: UnsafeMutableRawBufferPointer, from number: Int32) -> Transfer {
         let count = recv(number, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
         if count > 0 { return .moved(count) }
         return count == 0 ? .ended : Self.failure(errno)

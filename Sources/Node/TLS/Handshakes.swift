@@ -19,7 +19,12 @@ public final class Handshakes: Sendable {
     }
 
     /// How many may wait for the thread; who comes then is turned away.
-    public static let most = 512
+    static let most = 512
+    /// How many may wait for their clients. With one more the oldest is given up: who begins and falls silent
+    /// must not keep out others.
+    static let mostUnderWay = 1_024
+    /// How many descriptors all of them may have, besides those of their connections.
+    public static let descriptors = 2 * most + mostUnderWay
 
     /// Where the ends are told.
     public let ended: Mailbox<Ended>
@@ -95,8 +100,11 @@ private final class UnderWay {
 
 private struct HandshakeLoop: ~Copyable {
     private static let bellToken = UInt64.max
-    /// How many are under way at a time; the others wait.
-    private static let atATime = 128
+    /// How many are begun before those under way have their turn again.
+    private static let atATime = 8
+
+    /// More steps than so many in a second are a flood.
+    private static let usualSteps = 200
 
     let secrets: ServerSecrets
     let inbox: Mailbox<Begun>
@@ -106,6 +114,7 @@ private struct HandshakeLoop: ~Copyable {
     private var waiting: [Begun] = []
     private var underWay: [UInt64: UnderWay] = [:]
     private var lastToken: UInt64 = 0
+    private var second = (end: Instant.zero, steps: 0)
 
     init(
         _ secrets: ServerSecrets, _ inbox: Mailbox<Begun>, _ ended: Mailbox<Handshakes.Ended>,
@@ -123,11 +132,13 @@ private struct HandshakeLoop: ~Copyable {
         var ready: [Poller.Ready] = []
         var begun: [Begun] = []
         while !isStopping.value.load(ordering: .acquiring) {
-            poller.wait(until: .never, into: &ready)
+            poller.wait(until: waiting.isEmpty ? .never : .zero, into: &ready)
             for event in ready {
                 if event.token == Self.bellToken {
                     inbox.drain(into: &begun)
-                    waiting += begun
+                    for new in begun {
+                        if waiting.count < Handshakes.most { waiting.append(new) } else { turnAway(new) }
+                    }
                     begun.removeAll(keepingCapacity: true)
                 } else {
                     goOn(event.token)
@@ -140,7 +151,7 @@ private struct HandshakeLoop: ~Copyable {
     }
 
     private mutating func startWaiting() {
-        let count = min(waiting.count, Self.atATime - underWay.count)
+        let count = min(waiting.count, Self.atATime)
         guard count > 0 else { return }
         let next = Array(waiting.prefix(count))
         waiting.removeFirst(count)
@@ -148,10 +159,9 @@ private struct HandshakeLoop: ~Copyable {
     }
 
     private mutating func start(_ begun: Begun) {
-        guard let session = secrets.makeSession(), session.use(begun.copy) else {
-            close(begun.copy)
-            return tell(begun, nil, nil)
-        }
+        guard let session = secrets.makeSession() else { return turnAway(begun) }
+        if underWay.count == Handshakes.mostUnderWay, let oldest = underWay.keys.min() { end(oldest, nil) }
+        session.use(begun.copy)
         lastToken += 1
         underWay[lastToken] = UnderWay(begun, session)
         do throws(SystemError) {
@@ -162,13 +172,24 @@ private struct HandshakeLoop: ~Copyable {
         }
     }
 
+    /// In a flood, whoever waits for this core goes first: a lower priority alone lets this thread finish its
+    /// slice of some milliseconds.
+    private mutating func giveWay() {
+        let now = Clock.now()
+        if now >= second.end { second = (now + .seconds(1), 0) }
+        second.steps += 1
+        if second.steps > Self.usualSteps { sched_yield() }
+    }
+
     private mutating func goOn(_ token: UInt64) {
+        giveWay()
         guard let handshake = underWay[token], let session = handshake.session.take() else { return }
         switch session.shakeHands() {
-        case .done where session.use(handshake.begun.socket):
+        case .done:
+            session.use(handshake.begun.socket)
             let certificate = session.certificate
             end(token, certificate, Parcel(session))
-        case .done, .failed: end(token, nil)
+        case .failed: end(token, nil)
         case .wantsRead: wait(token, for: .read, handshake, session)
         case .wantsWrite: wait(token, for: .write, handshake, session)
         }
@@ -190,6 +211,11 @@ private struct HandshakeLoop: ~Copyable {
         // Before it is closed: the owner's descriptor keeps the socket open, and with it its place here.
         poller.remove(handshake.socket)
         tell(handshake.begun, certificate, parcel)
+    }
+
+    private func turnAway(_ begun: Begun) {
+        close(begun.copy)
+        tell(begun, nil, nil)
     }
 
     private func tell(_ begun: Begun, _ certificate: ClientCertificate?, _ parcel: Parcel?) {

@@ -29,10 +29,10 @@ extension NativeAPI {
     public func render(
         read plan: ReadPlan, keyspace: borrowing Keyspace, context: AnswerContext, isFinal: Bool = false
     ) -> ReadAnswer {
-        if let at = plan.at, keyspace.isHistoryComplete || context.mayTakeLong {
+        if !keyspace.isHistoryComplete, plan.looksBack, !context.mayTakeLong { return .long }
+        if let at = plan.at {
             return render(plan, at: at, keyspace: keyspace, context: context, isFinal: isFinal)
         }
-        if !keyspace.isHistoryComplete, plan.looksBack, !context.mayTakeLong { return .long }
         let mayWait = plan.wait != nil && !isFinal
         // A browser's stream is told in another way.
         if !plan.traits.flags.contains(.events),

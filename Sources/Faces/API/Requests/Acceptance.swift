@@ -102,7 +102,7 @@ extension NativeAPI {
 
     /// Refuses headers that would have to be ignored.
     private func refuseFields(of request: HTTP.Request, on route: RouteEntry) throws(Problem) {
-        if request.field("authorization") != nil, request.fields(named: "authorization").count > 1 {
+        if request.countFields(named: "authorization") > 1 {
             throw Problem(.badRequest, "there is more than one Authorization header")
         }
         guard route.method != .get else { return }

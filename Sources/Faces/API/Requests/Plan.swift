@@ -289,7 +289,7 @@ public struct ReadPlan: Sendable {
     var at: WallTime?
 
     /// Whether more than the present state is needed for the answer.
-    var looksBack: Bool {
+    public var looksBack: Bool {
         if at != nil { return true }
         return switch target {
         case .key(let query): query.revision != nil || query.after != nil

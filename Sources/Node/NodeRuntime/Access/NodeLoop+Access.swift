@@ -19,39 +19,6 @@ struct Asking {
     let route: RoutePlace
 }
 
-/// Who sent the request under way on a connection, and what it needs for as long as it goes on.
-struct Caller {
-    let who: Principal
-    var needs: [Need]
-    /// Of a password another number comes with another one.
-    let passwordNumber: UInt64?
-    /// How a stream tells things.
-    let format: WatchFormat
-    /// Up to which change of users and rights he was looked at when he came.
-    let version: UInt64
-    /// The keys of which a stream tells.
-    var sight: Sight?
-}
-
-/// Everybody who has a request under way while rights count.
-struct Callers {
-    var byConnection: [ConnectionID: Caller] = [:]
-    /// Up to which change of users and rights they were looked at.
-    var version: UInt64 = 0
-    /// When the first token ends by which one of them was recognised.
-    var nextEnd = Instant.never
-    var passwords = KnownPasswords()
-
-    var isEmpty: Bool { byConnection.isEmpty }
-    subscript(_ connection: ConnectionID) -> Caller? { isEmpty ? nil : byConnection[connection] }
-
-    /// A lease that has a name by now is held on a connection: the right to that one counts.
-    mutating func hold(_ lease: String, on connection: ConnectionID) {
-        guard self[connection]?.needs == [Need(.acquire, .leases, .some)] else { return }
-        byConnection[connection]?.needs = [Need(.acquire, .leases, lease)]
-    }
-}
-
 extension NodeLoop {
     /// The name in the certificate that a client has shown, which stands for the user who is called so. A
     /// node is no user, though one may be called like it.
@@ -66,9 +33,7 @@ extension NodeLoop {
     /// of every user and right that there was when the request came.
     func admits(_ asking: Asking, on connection: ConnectionID, isSure: Bool = false) -> Bool {
         guard node.replica.keyspace.access.isEnabled || asking.route.entry.isAboutAccess,
-            let needs = api.needs(
-                of: asking.request, asking.plan, on: asking.route,
-                kindOf: { node.replica.keyspace.task($0)?.kind })
+            let needs = needs(of: asking.request, asking.plan, asking.route)
         else { return true }
         switch api.credentials(of: asking.request, on: asking.route) {
         case .none:
@@ -122,41 +87,59 @@ extension NodeLoop {
     private func admits(
         _ who: Principal, _ needs: [Need], _ asking: Asking, on connection: ConnectionID, isSure: Bool
     ) -> Bool {
-        let caller = Caller(
-            who: who, needs: needs,
-            passwordNumber: who.token == nil ? passwordNumber(of: who.user) : nil,
-            format: api.wantsEvents(asking.request) ? .events : .lines,
-            version: node.replica.keyspace.access.version)
-        if let refusal = refusal(of: caller) {
+        let known = KnownPrincipal(who, in: node.replica.keyspace.access, at: timeOfRights)
+        if let refusal = known.judge.refusal(of: needs) {
             return refuse(asking, NativeAPI.problem(refusal), on: connection, isSure: isSure)
         }
-        callers.byConnection[connection] = caller
-        noteEnd(of: caller)
+        admit(known, needs, asking.request, on: connection)
+        if who.token != nil, let field = asking.request.field("authorization") {
+            callers.remember(field, on: connection)
+        }
         return true
     }
 
-    private func passwordNumber(of user: String) -> UInt64? {
-        node.replica.keyspace.access.users[user]?.passwordNumber
+    /// Whether a request may go on that has the same token as the one before it, while no right has changed.
+    /// Most are such. False: nothing was done.
+    func admitsAgain(
+        _ request: Request, _ plan: Plan, _ route: RoutePlace, on connection: ConnectionID
+    ) -> Bool {
+        guard node.replica.keyspace.access.isEnabled, let field = request.field("authorization"),
+            let known = callers.sender(of: field, on: connection), isCurrent(known),
+            let needs = needs(of: request, plan, route), known.judge.refusal(of: needs) == nil
+        else { return false }
+        underWay.note(known.who, on: connection)
+        admit(known, needs, request, on: connection)
+        return true
     }
 
-    /// Why somebody may not have what he asked for, or not any more; nil if he may.
+    private func needs(of request: Request, _ plan: Plan, _ route: RoutePlace) -> [Need]? {
+        api.needs(of: request, plan, on: route) { node.replica.keyspace.task($0)?.kind }
+    }
+
+    private func admit(
+        _ known: KnownPrincipal, _ needs: [Need], _ request: Request, on connection: ConnectionID
+    ) {
+        callers[connection] = Caller(
+            known: known, needs: needs, format: api.wantsEvents(request) ? .events : .lines)
+        noteEnd(of: known)
+    }
+
+    private func isCurrent(_ known: KnownPrincipal) -> Bool {
+        known.holds(in: node.replica.keyspace.access.version, at: timeOfRights)
+    }
+
+    /// Why somebody may not have what he asked for any more; nil if he may.
     private func refusal(of caller: Caller) -> AccessRefusal? {
-        if let number = caller.passwordNumber, passwordNumber(of: caller.who.user) != number {
-            return .unknownPrincipal
-        }
-        let judge = judge(caller.who)
-        do throws(AccessRefusal) {
-            try judge.demandIdentity()
-            for need in caller.needs { try judge.demand(need) }
-            return nil
-        } catch { return error }
+        let now = KnownPrincipal(caller.who, in: node.replica.keyspace.access, at: timeOfRights)
+        guard now.passwordNumber == caller.known.passwordNumber else { return .unknownPrincipal }
+        return now.judge.refusal(of: caller.needs)
     }
 
-    /// Somebody with his rights of this moment. The log's time may be behind that of the node.
-    func judge(_ who: Principal) -> Judge {
-        let time: WallTime = max(node.replica.keyspace.lastTime, wall)
-        return node.replica.keyspace.access.judge(who, at: time)
-    }
+    /// The log's time may be behind that of the node.
+    private var timeOfRights: WallTime { max(node.replica.keyspace.lastTime, wall) }
+
+    /// Somebody with his rights of this moment.
+    func judge(_ who: Principal) -> Judge { node.replica.keyspace.access.judge(who, at: timeOfRights) }
 
     /// Refuses a request, but only once this node knows of every user and right that there was when it came:
     /// what was allowed a moment ago through another node is not refused here. Answers false.
@@ -282,10 +265,14 @@ extension NodeLoop {
 // MARK: - As long as a request goes on
 
 extension NodeLoop {
-    /// Whom a command is from: whoever asks on a connection, if rights count for him, or this node itself.
-    func principal(on connection: ConnectionID?) -> Principal? {
-        guard let connection else { return node.replica.keyspace.agreedLevel >= .users ? .node : nil }
-        return callers[connection]?.who
+    /// Says whom a write is from: whoever asks on a connection, if rights count for him, or this node itself.
+    func sign(_ write: inout Write, on connection: ConnectionID?) {
+        if let connection, let known = callers[connection]?.known {
+            write.principal = known.text
+            write.operation = write.operation.claimed(by: known.who)
+        } else if connection == nil, node.replica.keyspace.agreedLevel >= .users {
+            write.principal = Principal.node.text
+        }
     }
 
     /// The answer to a read as whoever asks may have it, by the rights of this moment.
@@ -297,8 +284,7 @@ extension NodeLoop {
                 read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
         }
         // Most are answered before any right has changed.
-        let isCurrent = caller.version == node.replica.keyspace.access.version && now < callers.nextEnd
-        if !isCurrent, let refusal = refusal(of: caller) {
+        if !isCurrent(caller.known), let refusal = refusal(of: caller) {
             return .answer(api.problem(NativeAPI.problem(refusal), traits: plan.traits, context: context))
         }
         switch plan.target {
@@ -325,15 +311,13 @@ extension NodeLoop {
     func limit(_ request: inout WatchRequest, on connection: ConnectionID) {
         guard let caller = callers[connection] else { return }
         let sight = node.replica.keyspace.sight(of: caller.who, with: .watch)
-        callers.byConnection[connection]?.sight = sight
+        callers[connection]?.sight = sight
         guard sight != .everything else { return }
         for place in request.filter.parts.indices { request.filter.parts[place].sight = sight }
     }
 
-    private func noteEnd(of caller: Caller) {
-        guard let id = caller.who.token, let end = node.replica.keyspace.access.tokens[id]?.end else {
-            return
-        }
+    private func noteEnd(of known: KnownPrincipal) {
+        guard let end = known.end else { return }
         let left = min(max(0, end.milliseconds - wall.milliseconds), 86_400_000)
         callers.nextEnd = min(callers.nextEnd, now + .milliseconds(Int(left)))
     }
@@ -344,9 +328,9 @@ extension NodeLoop {
         guard callers.version != version || callers.nextEnd <= now else { return }
         (callers.version, callers.nextEnd) = (version, .never)
         let isEnabled = node.replica.keyspace.access.isEnabled
-        for (connection, caller) in callers.byConnection.sorted(by: { $0.key.slot < $1.key.slot }) {
+        for (connection, caller) in callers.all {
             guard server.isWaiting(connection) else {
-                callers.byConnection[connection] = nil
+                callers[connection] = nil
                 continue
             }
             guard isEnabled else { continue }
@@ -356,7 +340,7 @@ extension NodeLoop {
             {
                 refusal = .denied(user: caller.who.user, .watch, .kv, name: [])
             }
-            if let refusal { cutOff(connection, caller, refusal) } else { noteEnd(of: caller) }
+            if let refusal { cutOff(connection, caller, refusal) } else { noteEnd(of: caller.known) }
         }
     }
 
@@ -366,8 +350,10 @@ extension NodeLoop {
         if let waiter = waiters.remove(connection) {
             giveUp(waiter)
             server.watch(connection, false)
-            answer(connection, api.problem(problem, context: context()))
-        } else if let hold = holds[connection] {
+            return answer(connection, api.problem(problem, context: context()))
+        }
+        noteCut(of: connection, problem.code)
+        if let hold = holds[connection] {
             endHold(of: connection, problem.code, problem.detail)
             if let end = hold.atEnd { carryOutUnattended(end) }
         } else if watches.format(of: connection.number) != nil {

@@ -30,6 +30,14 @@ extension NodeLoop {
         write(record(of: request))
     }
 
+    /// An answer that has begun is ended, since its client has lost a right.
+    func noteCut(of connection: ConnectionID, _ problem: ProblemCode) {
+        guard let request = underWay.last(on: connection), request.hasEnded else { return }
+        var record = record(of: request)
+        (record.status, record.problem) = (problem.status, problem)
+        write(record)
+    }
+
     private func record(of request: RequestUnderWay) -> AuditRecord {
         var record = record(of: request.asked, from: request.visitor)
         (record.who, record.requestID) = (request.who, request.id)

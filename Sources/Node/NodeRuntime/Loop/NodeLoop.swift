@@ -96,6 +96,8 @@ final class NodeLoop {
     var keptChanges: ChangesClock?
     /// How many answers are being made apart.
     var longReadCount = 0
+    /// Reads that wait until history is complete, one for each connection at most.
+    var readsOfThePast: [(connection: ConnectionID, plan: ReadPlan, deadline: Instant)] = []
     /// Streams of changes.
     var watches: WatchTable
     var watchEffects: [WatchEffect] = []
@@ -104,7 +106,7 @@ final class NodeLoop {
     let seatLines = SeatLines()
     var requestIDs: RequestIDs
     /// Who asks for what, while there are users with rights.
-    var callers = Callers()
+    let callers = Callers()
     /// By what an administrator who has lost the way in is let in on this machine.
     var machineToken: MachineToken?
     /// What it shows to those who want to talk to it encrypted; nil if nobody can.
@@ -291,6 +293,7 @@ final class NodeLoop {
                 datagrams.receive(at: now, faults)
             }
         }
+        server.decrypt(into: &inbound)
         if room.nextLook <= now { lookAtRoom() }
         if let consultation = doctor.consultation, consultation.deadline <= now { endConsultation() }
         if datagrams.deadline <= now { datagrams.wake(at: now) }

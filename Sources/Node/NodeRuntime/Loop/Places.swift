@@ -34,8 +34,10 @@ func makeServer(
     _ report: (NodeNews) -> Void
 ) throws(ListenError) -> HTTPServer {
     let wanted = configuration.httpMaxConnections
-    let descriptors = ProcessLimits.allowDescriptors(Places.descriptors(for: wanted))
-    let places = Places(clients: wanted, descriptors: descriptors)
+    let ofHandshakes = handshakes == nil ? 0 : Handshakes.descriptors
+    let descriptors = ProcessLimits.allowDescriptors(Places.descriptors(for: wanted) + ofHandshakes)
+    // There is one handshake for each connection at most.
+    let places = Places(clients: wanted, descriptors: max(descriptors - ofHandshakes, descriptors / 2))
     if places.ofClients < wanted {
         report(
             .warning(

@@ -10,7 +10,7 @@ import Store
 struct LongRead: Sendable {
     let connection: ConnectionID
     let plan: ReadPlan
-    var keyspace: Keyspace
+    let keyspace: Keyspace
     var context: AnswerContext
     /// Until when the answer may wait for news, and whether that time is up.
     let deadline: Instant
@@ -22,8 +22,6 @@ struct LongReadResult: Sendable {
     let connection: ConnectionID
     let plan: ReadPlan
     let answer: ReadAnswer
-    /// That of the state that was read.
-    let revision: Revision
     let deadline: Instant
 }
 
@@ -47,15 +45,14 @@ struct ReadLoop: ~Copyable {
             inbox.wait(until: .never, into: &batch)
             for place in batch.indices {
                 // Given up at once: the store copies what it changes as long as others hold it.
-                guard var read = batch[place].take() else { return }
-                read.keyspace.completeHistory()
+                guard let read = batch[place].take() else { return }
                 let answer = api.render(
                     read: read.plan, keyspace: read.keyspace, context: read.context, isFinal: read.isFinal)
                 reports.deliver(
                     .read(
                         LongReadResult(
                             connection: read.connection, plan: read.plan, answer: answer,
-                            revision: read.keyspace.revision, deadline: read.deadline)))
+                            deadline: read.deadline)))
             }
             batch.removeAll(keepingCapacity: true)
         }

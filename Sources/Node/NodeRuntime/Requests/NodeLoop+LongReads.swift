@@ -9,11 +9,23 @@ import Replication
 import Store
 
 extension NodeLoop {
+    /// Answers those who have waited for history, once that is complete.
+    func progressReadsOfThePast() {
+        guard node.replica.keyspace.isHistoryComplete else { return }
+        for (connection, plan, deadline) in readsOfThePast where server.isWaiting(connection) {
+            answer(plan, on: connection, readContext(given(plan.freshness)), until: deadline)
+        }
+        readsOfThePast = []
+    }
+
     /// Has a read answered from the present state without anybody waiting for it but the client.
     func readApart(
         _ plan: ReadPlan, on connection: ConnectionID, _ context: AnswerContext, until deadline: Instant,
         isFinal: Bool
     ) {
+        guard node.replica.keyspace.isHistoryComplete || !plan.looksBack else {
+            return readsOfThePast.append((connection, plan, deadline))
+        }
         var read = LongRead(
             connection: connection, plan: plan, keyspace: state(on: connection), context: context,
             deadline: deadline, isFinal: isFinal)
@@ -30,11 +42,6 @@ extension NodeLoop {
         guard server.isWaiting(result.connection) else { return }
         if case .wait = result.answer {
             let plan = result.plan
-            guard result.revision == node.replica.keyspace.revision else {
-                // What has changed meanwhile may be what the client waits for.
-                let context = readContext(given(plan.freshness))
-                return answer(plan, on: result.connection, context, until: result.deadline)
-            }
             return hold(result.connection, .change(plan), until: result.deadline, plan.traits)
         }
         take(result.answer, to: result.plan, on: result.connection)

@@ -37,9 +37,11 @@ extension NodeLoop {
             refusal.closes = true
             return answer(connection, refusal)
         }
-        if !callers.isEmpty { callers.byConnection[connection] = nil }
+        callers[connection] = nil
         if node.replica.keyspace.access.isFounded {
-            if let route, !admits(Asking(request: request, plan: plan, route: route), on: connection) {
+            if let route, !admitsAgain(request, plan, route, on: connection),
+                !admits(Asking(request: request, plan: plan, route: route), on: connection)
+            {
                 return
             }
             guard isWithinLimits(request, on: route, connection) else { return }
@@ -144,10 +146,7 @@ extension NodeLoop {
         var write = Write(
             token: token, requestID: id, operation: operation, deadline: deadline, trace: trace,
             once: once)
-        if let who = principal(on: connection) {
-            write.principal = who.text
-            write.operation = operation.claimed(by: who)
-        }
+        sign(&write, on: connection)
         step(.write(write))
     }
 

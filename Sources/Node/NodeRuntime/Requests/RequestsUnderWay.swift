@@ -13,6 +13,8 @@ struct RequestUnderWay {
     var who: Principal?
     /// What a write is called.
     var id: RequestID?
+    /// Whether its answer has begun, or its client is gone.
+    fileprivate(set) var hasEnded = false
 }
 
 /// The request under way on each connection, by slot: this is looked at twice for every request.
@@ -21,6 +23,11 @@ struct RequestsUnderWay {
 
     /// The request under way on a connection.
     subscript(connection: ConnectionID) -> RequestUnderWay? {
+        last(on: connection).flatMap { $0.hasEnded ? nil : $0 }
+    }
+
+    /// The last request on a connection, whose answer may be a stream that goes on.
+    func last(on connection: ConnectionID) -> RequestUnderWay? {
         let slot = Int(connection.slot)
         return slot < bySlot.count ? bySlot[slot] : nil
     }
@@ -33,7 +40,7 @@ struct RequestsUnderWay {
 
     /// Notes who sent a request.
     mutating func note(_ who: Principal, on connection: ConnectionID) {
-        if self[connection] != nil { bySlot[Int(connection.slot)]?.who = who }
+        if Int(connection.slot) < bySlot.count { bySlot[Int(connection.slot)]?.who = who }
     }
 
     /// Notes what a write is called.
@@ -44,8 +51,8 @@ struct RequestsUnderWay {
     /// Its answer has begun, or its client is gone.
     mutating func end(_ connection: ConnectionID) -> RequestUnderWay? {
         let slot = Int(connection.slot)
-        guard slot < bySlot.count else { return nil }
-        defer { bySlot[slot] = nil }
+        guard slot < bySlot.count, bySlot[slot]?.hasEnded == false else { return nil }
+        bySlot[slot]?.hasEnded = true
         return bySlot[slot]
     }
 }

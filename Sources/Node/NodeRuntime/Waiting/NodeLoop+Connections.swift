@@ -5,18 +5,22 @@ import HTTPServer
 import NodeCore
 import Primitives
 import Replication
+import Store
 import Watches
 
 extension NodeLoop {
     /// When one of them must be seen to.
     var connectionDeadline: Instant {
         if hasReadyBody || hasReadyDownload { return .zero }
-        return min(waiters.deadline, nextHold, watches.deadline, streams.deadline, callers.nextEnd)
+        // Watches rest while history is behind, and the replica has a deadline for that.
+        let watching = node.replica.keyspace.isHistoryComplete ? watches.deadline : .never
+        return min(waiters.deadline, nextHold, watching, streams.deadline, callers.nextEnd)
     }
 
     /// Gives all of them what they are due.
     func progressConnections() {
-        if !callers.isEmpty { progressCallers() }
+        if callers.isInUse { progressCallers() }
+        if !readsOfThePast.isEmpty { progressReadsOfThePast() }
         settleWaiters()
         progressBodies()
         progressDownloads()
@@ -44,7 +48,7 @@ extension NodeLoop {
         streams.remove(connection)
         traced[connection] = nil
         doctor.consultation?.askers.removeAll { $0.connection == connection }
-        if !callers.isEmpty { callers.byConnection[connection] = nil }
+        callers[connection] = nil
         clocked.remove(connection)
         for place in peerConnections.indices where peerConnections[place].remove(connection) != nil {
             step(.peerRequestGone(PeerRequestID(connection)))

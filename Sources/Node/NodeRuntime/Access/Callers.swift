@@ -1,0 +1,74 @@
+// Who has a request under way on which connection, while rights count.
+import API
+import HTTPServer
+import Primitives
+import Secrets
+import Store
+import WatchForms
+
+/// Who sent the request under way on a connection, and what it needs for as long as it goes on.
+struct Caller {
+    /// He and his rights, as they were when he came.
+    let known: KnownPrincipal
+    var needs: [Need]
+    /// How a stream tells things.
+    let format: WatchFormat
+    /// The keys of which a stream tells.
+    var sight: Sight?
+
+    var who: Principal { known.who }
+}
+
+/// Everybody who has a request under way, by the slot of his connection.
+final class Callers {
+    private var bySlot: [(generation: UInt32, caller: Caller)?] = []
+    /// The last good token that came in each slot, as it was sent.
+    private var tokens: [(field: Sealed, known: KnownPrincipal)?] = []
+    /// Up to which change of users and rights they were looked at.
+    var version: UInt64 = 0
+    /// When the first token ends by which one of them was recognised.
+    var nextEnd = Instant.never
+    var passwords = KnownPasswords()
+
+    /// Whether there ever was anybody.
+    var isInUse: Bool { !bySlot.isEmpty }
+
+    var all: [(connection: ConnectionID, caller: Caller)] {
+        bySlot.enumerated().compactMap { slot, entry in
+            entry.map { (ConnectionID(slot: UInt32(slot), generation: $0.generation), $0.caller) }
+        }
+    }
+
+    subscript(connection: ConnectionID) -> Caller? {
+        get { has(connection) ? bySlot[Int(connection.slot)]?.caller : nil }
+        set {
+            // The slot of a connection that is gone may be another one's by now.
+            guard newValue != nil || has(connection) else { return }
+            while bySlot.count <= connection.slot { bySlot.append(nil) }
+            bySlot[Int(connection.slot)] = newValue.map { (connection.generation, $0) }
+        }
+    }
+
+    private func has(_ connection: ConnectionID) -> Bool {
+        connection.slot < bySlot.count && bySlot[Int(connection.slot)]?.generation == connection.generation
+    }
+
+    /// A lease that has a name by now is held on a connection: the right to that one counts.
+    func hold(_ lease: String, on connection: ConnectionID) {
+        guard self[connection]?.needs == [Need(.acquire, .leases, .some)] else { return }
+        self[connection]?.needs = [Need(.acquire, .leases, lease)]
+    }
+
+    /// The caller on a connection was recognised by a token in this `Authorization`.
+    func remember(_ field: ArraySlice<UInt8>, on connection: ConnectionID) {
+        while tokens.count <= connection.slot { tokens.append(nil) }
+        tokens[Int(connection.slot)] = self[connection].map { (Sealed(Array(field)), $0.known) }
+    }
+
+    /// Who it was that sent the same `Authorization` last. A proxy sends those of many over one connection,
+    /// so how long this takes must tell nothing of the one before.
+    func sender(of field: ArraySlice<UInt8>, on connection: ConnectionID) -> KnownPrincipal? {
+        guard connection.slot < tokens.count, let last = tokens[Int(connection.slot)] else { return nil }
+        return Secret.isSame(field, last.field.bytes) ? last.known : nil
+    }
+}

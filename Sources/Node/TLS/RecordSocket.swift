@@ -1,0 +1,74 @@
+import COpenSSL
+import Platform
+
+/// What OpenSSL reads records from and writes them to: a socket, which can be read ahead of it.
+struct RecordSocket {
+    var socket: Int32 = -1
+    /// How often it was read from, until OpenSSL keeps its buffers for it.
+    var reads = 0
+    var keepsBuffers = false
+    /// What was taken from the kernel before OpenSSL asked for it.
+    private var fetched: [UInt8] = []
+
+    var hasFetched: Bool { !fetched.isEmpty }
+
+    /// Takes what has come. If that is the end, the next read finds it again.
+    mutating func fetch(through buffer: UnsafeMutableRawBufferPointer) {
+        guard case .moved(let count) = Descriptor.receive(into: buffer, from: socket) else { return }
+        fetched.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+    }
+
+    private mutating func read(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
+        guard hasFetched else { return Descriptor.receive(into: buffer, from: socket) }
+        let count = min(buffer.count, fetched.count)
+        fetched.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
+        fetched.removeFirst(count)
+        return .moved(count)
+    }
+}
+
+extension RecordSocket {
+    /// A socket as OpenSSL takes it. It has to outlive that.
+    static func makeBIO(_ records: UnsafeMutablePointer<RecordSocket>) -> OpaquePointer? {
+        guard let method, let bio = BIO_new(method) else { return nil }
+        BIO_set_data(bio, records)
+        BIO_set_init(bio, 1)
+        return bio
+    }
+
+    // Nobody changes it once it is made, and it is never freed.
+    nonisolated(unsafe) private static let method: OpaquePointer? = {
+        guard let method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "records") else {
+            return nil
+        }
+        BIO_meth_set_read(method) { bio, bytes, count in
+            let buffer = UnsafeMutableRawBufferPointer(start: bytes, count: Int(count))
+            let transfer = RecordSocket.of(bio).pointee.read(into: buffer)
+            return RecordSocket.tell(transfer, to: bio, BIO_FLAGS_READ)
+        }
+        BIO_meth_set_write(method) { bio, bytes, count in
+            let buffer = UnsafeRawBufferPointer(start: bytes, count: Int(count))
+            let transfer = Descriptor.send(buffer, to: RecordSocket.of(bio).pointee.socket)
+            return RecordSocket.tell(transfer, to: bio, BIO_FLAGS_WRITE)
+        }
+        BIO_meth_set_ctrl(method) { _, command, _, _ in command == BIO_CTRL_FLUSH ? 1 : 0 }
+        return method
+    }()
+
+    private static func of(_ bio: OpaquePointer?) -> UnsafeMutablePointer<RecordSocket> {
+        BIO_get_data(bio).assumingMemoryBound(to: RecordSocket.self)
+    }
+
+    /// What came of a read or a write, as BIO_read(3) and BIO_should_retry(3) tell it.
+    private static func tell(_ transfer: Transfer, to bio: OpaquePointer?, _ direction: Int32) -> Int32 {
+        BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_WRITE | BIO_FLAGS_SHOULD_RETRY)
+        switch transfer {
+        case .moved(let count): return Int32(count)
+        case .ended: return 0
+        case .broken: return -1
+        case .blocked:
+            BIO_set_flags(bio, direction | BIO_FLAGS_SHOULD_RETRY)
+            return -1
+        }
+    }
+}
