@@ -38,6 +38,19 @@ wait_ready
 get -o /dev/null -X PUT "$(url 1)/kv/a" -d 1
 same "an encrypted cluster answers" 1 "$(get "$(url 3)/kv/a")"
 same "the command line asks it, too" 1 "$("$PARLEY_BIN" get a --endpoints "$(url 2)")"
+if unshare --mount true 2>/dev/null; then
+    mkdir "$WORK/system"
+    cp "$certs/ca.crt" "$WORK/system/ca-certificates.crt"
+    openssl rehash "$WORK/system"
+    # For this command alone, the cluster's authority is among the system's.
+    as_public() { unshare --mount sh -c 'mount --bind "$0" /etc/ssl/certs && exec "$@"' "$WORK/system" "$@" 2>&1; }
+    "$PARLEY_BIN" certs "$WORK/foreign" --client nobody >/dev/null
+    same "who names no authority believes the system's" 1 "$(as_public env -u PARLEY_CA "$PARLEY_BIN" get a --endpoints "$(url 2)")"
+    check "who names one believes no other" grep -qi certificate \
+        <<<"$(as_public "$PARLEY_BIN" get a --endpoints "$(url 2)" --ca "$WORK/foreign/ca.crt" || true)"
+else
+    say "left out: other authorities for the system need root"
+fi
 same "plain text is refused" encryption_needed "$(code "http://127.0.0.1:$PORT/kv/a")"
 same "but for probes" 200 "$(status "http://127.0.0.1:$PORT/livez")"
 same "a client is no node" unproven_peer "$(code -X POST "$(url 1)/peer/messages" -d x)"

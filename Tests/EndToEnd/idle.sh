@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What a cluster costs while nobody uses it, and with many connections that say nothing.
+# What a cluster costs while nobody uses it, after a token has ended, and with many connections that say nothing.
 . "$(dirname "$0")/lib.sh"
 start_all
 wait_ready
@@ -9,6 +9,17 @@ before=$(ticks)
 sleep 10
 used=$(($(ticks) - before))
 check "three idle nodes used $used hundredths of a second of CPU in 10 s (2 % of a core: 20)" [ "$used" -le 20 ]
+
+root="Authorization: Bearer $(get -X POST "$(url 1)/auth/bootstrap" | jq -r .token)"
+get -o /dev/null -H "$root" -X PUT "$(url 1)/auth?enabled=true"
+token=$(get -H "$root" "$(url 1)/auth/tokens" --json '{"ttl":"4s"}' | jq -r .token)
+get -o /dev/null -H "Authorization: Bearer $token" "$(url 1)/kv?prefix=a"
+sleep 4
+before=$(ticks)
+sleep 3
+used=$(($(ticks) - before))
+check "the end of a token whose holder has left keeps nobody busy ($used hundredths in 3 s)" [ "$used" -le 20 ]
+get -o /dev/null -H "$root" -X PUT "$(url 1)/auth?enabled=false"
 
 limit=$(ulimit -Hn)
 wanted=10000
