@@ -91,10 +91,14 @@ write 6
 well "$P"
 
 # Who does not answer may have moved: its name is looked up again.
-renew() { echo "$1" >"$WORK/late"; end KILL 3; start 3; }
-renew 1.5
+echo 1.5 >"$WORK/late"
+end KILL 3
+start 3
 told "$P" "a late name server" "takes .* to find the address of n3.parley, where n3 is" "time getent hosts n3.parley"
-renew 0
+wait_ready
+sleep 3 # until the lookups are over that its absence has caused
+echo 0 >"$WORK/late"
+check "a name server that is quick again is noticed soon" within 20 eval '! grep -q "to find the address" <<<"$(doctor "$P")"'
 well "$P"
 
 say "nodes that are missing"

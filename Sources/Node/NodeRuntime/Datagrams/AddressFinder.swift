@@ -66,6 +66,8 @@ private struct Seeker: ~Copyable {
 
     /// How long it waits before it looks again: at least, and if nobody asks for it.
     private static let pause = Instant.Span.seconds(1), renewal = Instant.Span.seconds(30)
+    /// The latter after a slow answer or none, of which the doctor warns until the next one.
+    private static let renewalInTrouble = Instant.Span.seconds(4)
 
     let peer: NodeID
     let place: String
@@ -79,14 +81,16 @@ private struct Seeker: ~Copyable {
         while ended.isEmpty {
             let start = Clock.now()
             let found = (try? SocketAddress.resolve(place)) ?? []
-            tell(peer, place, Clock.now() - start, !found.isEmpty)
+            let took = Clock.now() - start
+            tell(peer, place, took, !found.isEmpty)
             let names = Set(found.map(\.description))
             // What was found once stays good while the name server is away.
             if !found.isEmpty, names != known, report(peer, place, found) { known = names }
             // Numbers stay what they are.
             if known == [place] { return }
             let next = Clock.now() + Self.pause
-            if !known.isEmpty { inboxes.wishes.wait(until: next + Self.renewal, into: &wished) }
+            let renewal = found.isEmpty || took >= Self.pause ? Self.renewalInTrouble : Self.renewal
+            if !known.isEmpty { inboxes.wishes.wait(until: next + renewal, into: &wished) }
             wished.removeAll()
             inboxes.end.wait(until: next, into: &ended)
         }
