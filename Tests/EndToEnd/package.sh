@@ -120,11 +120,11 @@ same "deb: bash completes commands" status "$(inside bash -c '
 # Encrypted, as the settings file says.
 settings=$root/etc/default/parley
 cp "$settings" "$WORK/settings"
-check "deb: certificates for the node" quietly inside sh -euc "cd /tmp; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
+check "deb: certificates for the node" quietly inside sh -euc "cd /root; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
 sed -i 's/^#\(PARLEY_TLS_[A-Z_]*=.*alpha\)/\1/; s/^#\(PARLEY_TLS_CLIENT_CA=\)/\1/' "$settings"
 inside systemctl restart parley
-secure() { request --cacert "$root/tmp/ca.crt" --cert "$root/tmp/me.crt" --key "$root/tmp/me.key" https://127.0.0.1:7071/kv/greeting; }
-check "deb: it speaks HTTPS" within 10 secure
+secure() { request --cacert "$root/root/ca.crt" --cert "$root/root/me.crt" --key "$root/root/me.key" https://127.0.0.1:7071/kv/greeting; }
+check "deb: it speaks HTTPS" within 10 quietly secure
 cp "$WORK/settings" "$settings"
 inside systemctl restart parley
 within 10 quietly request http://127.0.0.1:7071/readyz
@@ -145,7 +145,9 @@ check "deb: removal" quietly inside dpkg -r parley
 check "deb: it keeps the data" [ -s "$root/var/lib/parley/identity" ]
 same "deb: and stops the node" "" "$(nsenter -t "$init" --net -- ss -Hnltu)"
 check "deb: purge" quietly inside dpkg -P parley
-same "deb: purge leaves nothing" "" \
+same "deb: purge leaves the node's key to root alone" "0:0 640" "$(stat -c '%u:%g %a' "$root/etc/parley/alpha.key")"
+rm -r "$root/etc/parley"
+same "deb: and leaves nothing else" "" \
     "$(find "$root" -path "$root/var/cache/man" -prune -o -name '*parley*' -print; sed -n /parley/p "$root"/etc/{passwd,group})"
 shut_down
 umount "$WORK/machines"
