@@ -44,10 +44,11 @@ if unshare --mount true 2>/dev/null; then
     openssl rehash "$WORK/system"
     # For this command alone, the cluster's authority is among the system's.
     as_public() { unshare --mount sh -c 'mount --bind "$0" /etc/ssl/certs && exec "$@"' "$WORK/system" "$@" 2>&1; }
-    "$PARLEY_BIN" certs "$WORK/foreign" --client nobody >/dev/null
+    # Of another name: OpenSSL looks into the system's folder only for an issuer whose name the file lacks.
+    openssl req -x509 -newkey ed25519 -nodes -subj /CN=foreign -keyout "$WORK/foreign.key" -out "$WORK/foreign.crt" 2>/dev/null
     same "who names no authority believes the system's" 1 "$(as_public env -u PARLEY_CA "$PARLEY_BIN" get a --endpoints "$(url 2)")"
     check "who names one believes no other" grep -qi certificate \
-        <<<"$(as_public "$PARLEY_BIN" get a --endpoints "$(url 2)" --ca "$WORK/foreign/ca.crt" || true)"
+        <<<"$(as_public "$PARLEY_BIN" get a --endpoints "$(url 2)" --ca "$WORK/foreign.crt" || true)"
 else
     say "left out: other authorities for the system need root"
 fi
