@@ -60,6 +60,29 @@ import Testing
         keyspace.checkLeases()
     }
 
+    @Test(arguments: [0, 2, 100])
+    func `released keys keep their types, and many come into history later`(deletionsAtOnce: Int) throws {
+        var limits = Limits()
+        limits.deletionsAtOnce = deletionsAtOnce
+        var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
+        keyspace.grant("r", end: .release)
+        for key in "abc".utf8 {
+            let put = Store.Operation.leasedPut(
+                key: [key], value: [key], guard: nil, returnPrevious: false, lease: .existing("r"))
+            keyspace.apply(.typed("text/html", put))
+        }
+        keyspace.lease(.revoke(id: "r"))
+        let row = try #require(try keyspace.row(Array("a".utf8), at: nil).get())
+        #expect(row.type == "text/html" && row.lease == nil && row.version == 2)
+        #expect(keyspace.backlog.wasteCount == (deletionsAtOnce == 100 ? 0 : 3))
+        keyspace.put("b", "2")
+        keyspace.delete("c")
+        keyspace.completeHistory()
+        #expect(keyspace.changeText(from: 5) == "5:a=a 5:b=b 5:c=c 6:b=2 7:-c")
+        keyspace.beginNewHistory()
+        #expect(keyspace.historyBytes == 0 && keyspace.backlog.wasteCount == 0)
+    }
+
     @Test(arguments: [0, 2, 3, 100])
     func `leases end alike in parts of any size`(deletionsAtOnce: Int) {
         var limits = Limits()

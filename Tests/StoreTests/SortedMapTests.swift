@@ -1,3 +1,4 @@
+import Primitives
 import Testing
 
 @testable import Store
@@ -197,6 +198,25 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
             #expect(map.words() == Array(keys[..<first] + keys[end...]))
             if let problem = map.check() { Issue.record("\(first)..<\(end): \(problem)") }
         }
+        #expect(full.words() == keys && full.check() == nil)
+    }
+
+    @Test(arguments: [2, 3, 5, 64], [1, 5, 9, 10])
+    func `elements found in a row and taken out together leave the others`(capacity: Int, tenths: UInt64) {
+        let keys = (0..<600).map { [UInt8(ascii: "k"), UInt8($0 / 256), UInt8($0 % 256)] }
+        var full = SortedMap<ByWord>(leafCapacity: capacity, innerCapacity: max(4, capacity))
+        for key in keys { full.insert(Word(key)) }
+        var random = SeededGenerator(seed: tenths)
+        let chosen = keys.filter { _ in random.next() % 10 < tenths }
+        var cursor = SortedMap<ByWord>.Cursor(full)
+        // Some that are looked for are not there.
+        let found = chosen.flatMap { $0[2] % 4 == 3 ? [$0, $0 + [0]] : [$0] }
+            .compactMap { key in key.withUnsafeBytes { cursor.find(Place($0)) } }
+        var map = full
+        map.removeAll(found)
+        #expect(found.map { $0.takeRetainedValue().bytes } == chosen)
+        #expect(map.words() == keys.filter { !chosen.contains($0) })
+        #expect(map.check() == nil)
         #expect(full.words() == keys && full.check() == nil)
     }
 

@@ -354,14 +354,13 @@ extension Coordination {
         }
     }
 
-    /// Removes all rows that begin with `prefix`.
-    mutating func removeAll(_ prefix: RowKey) {
+    /// Removes all rows that begin with `prefix`. Their memory is freed with the answer.
+    mutating func removeAll(_ prefix: RowKey) -> [DeletedRecords] {
         let parts = unsafe KeyRange.prefix(prefix.bytes).withPlaces {
             unsafe rows.removeAll(from: $0, to: $1, inPartsOf: Limits.sweepCount)
-        }
-        for place in unsafe parts.indices {
-            unsafe DeletedRecords(parts[place]).forEach { byteCount -= $0.keyCount + $0.valueCount }
-        }
+        }.map { unsafe DeletedRecords($0) }
+        for part in parts { part.forEach { byteCount -= $0.keyCount + $0.valueCount } }
+        return parts
     }
 
     /// Calls `body` for each row that begins with `prefix`, in their order, from the one after `last` on,

@@ -5,7 +5,7 @@ import Primitives
 // and everybody would wait for it: so that is left for later, and whatever changes meanwhile stands in line
 // behind it. Nothing that decides anything depends on how far it is.
 
-/// Records that were deleted together, in their order, until they are in history.
+/// Records that were taken out of a map together, in their order, until they are in history or freed.
 @safe final class DeletedRecords: Sendable {
     /// Owned by this list, and never changed.
     nonisolated(unsafe) let all: [Unmanaged<Record>]
@@ -41,8 +41,15 @@ struct Backlog: Sendable {
         case deleted(Row, mark: Row)
         /// Keys were deleted together, whose marks are still to be made.
         case range(DeletedRecords, Revision)
+        /// Keys were written together, each in place of one of these versions.
+        case rewritten(DeletedRecords, as: [Row])
 
-        var count: Int { if case .range(let records, _) = self { records.count } else { 1 } }
+        var count: Int {
+            switch self {
+            case .written, .deleted: 1
+            case .range(let records, _), .rewritten(let records, _): records.count
+            }
+        }
     }
 
     private var parts: [(part: Part, time: WallTime)?] = []
@@ -51,20 +58,37 @@ struct Backlog: Sendable {
     private(set) var count = 0
     /// How many single ones have come since ``takeRecent()`` was called.
     private var recent = 0
+    /// What nobody needs any more, and how many records that are: never more than there are changes.
+    private var waste: [DeletedRecords] = []
+    private(set) var wasteCount = 0
 
     var isEmpty: Bool { count == 0 }
 
     mutating func append(_ part: Part, at time: WallTime) {
         parts.append((part, time))
         count += part.count
-        if case .range = part { return }
-        recent += 1
+        switch part {
+        case .written, .deleted: recent += 1
+        case .range, .rewritten: break
+        }
+    }
+
+    /// To free very many records takes long, too: they go in step with the changes that stand in line.
+    mutating func freeLater(_ records: [DeletedRecords]) {
+        waste += records
+        wasteCount += records.reduce(0) { $0 + $1.count }
+        freeWaste()
+    }
+
+    private mutating func freeWaste() {
+        while wasteCount > count, let records = waste.popLast() { wasteCount -= records.count }
     }
 
     mutating func takeFirst() -> (part: Part, time: WallTime)? {
         guard next < parts.count, let first = parts[next].take() else { return nil }
         next += 1
         count -= first.part.count
+        freeWaste()
         if next == parts.count {
             parts = []
             next = 0
@@ -112,6 +136,7 @@ extension Keyspace {
             case .deleted(let old, let mark):
                 unsafe enter(deleted: .passRetained(old.record), mark: .passRetained(mark.record), at: time)
             case .range(let records, let revision): enter(deleted: records, by: revision, at: time)
+            case .rewritten(let records, let rows): enter(rewritten: records, as: rows, at: time)
             }
         }
     }
@@ -161,13 +186,28 @@ extension Keyspace {
 
     /// Notes that keys were deleted together, whose last versions these are: at once if they are few.
     mutating func remember(deleted parts: [DeletedRecords], count: Int) {
-        let areFew = backlog.isEmpty && count <= limits.deletionsAtOnce
         for records in parts {
-            if areFew {
+            if entersAtOnce(count) {
                 enter(deleted: records, by: revision, at: lastTime)
             } else {
                 backlog.append(.range(records, revision), at: lastTime)
             }
+        }
+    }
+
+    /// The same for keys that were written together, in place of these versions.
+    mutating func remember(rewritten records: DeletedRecords, as rows: [Row], count: Int) {
+        guard entersAtOnce(count) else { return backlog.append(.rewritten(records, as: rows), at: lastTime) }
+        enter(rewritten: records, as: rows, at: lastTime)
+    }
+
+    private func entersAtOnce(_ count: Int) -> Bool {
+        backlog.isEmpty && count <= limits.deletionsAtOnce
+    }
+
+    private mutating func enter(rewritten records: DeletedRecords, as rows: [Row], at time: WallTime) {
+        for (place, row) in rows.enumerated() {
+            unsafe enter(written: .passUnretained(row.record), over: records.all[place].retain(), at: time)
         }
     }
 

@@ -289,10 +289,9 @@ extension Keyspace {
     }
 
     /// Writes a value at ``revision``, which the caller has raised, under the lease with this id, or none.
-    /// `isDetached` says that the lease which the key was under has no row of it any more.
     mutating func write(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, type: UnsafeRawBufferPointer? = nil,
-        lease: UnsafeRawBufferPointer? = nil, isDetached: Bool = false
+        lease: UnsafeRawBufferPointer? = nil
     ) -> Written {
         let spot = unsafe current.spot(at: Place(key))
         let old = unsafe current.element(at: spot)
@@ -304,7 +303,7 @@ extension Keyspace {
                 createRevision = old.createRevision
                 version = old.version + 1
                 logicalBytes -= old.valueCount
-                if old.leaseCount > 0, !isDetached { unsafe oldLease = unsafe old.lease }
+                if old.leaseCount > 0 { unsafe oldLease = unsafe old.lease }
                 keep(old)
             }
         } else {
@@ -355,7 +354,8 @@ extension Keyspace {
         historyCount += 1
     }
 
-    private mutating func keep(_ record: Record) {
+    /// A version counts as history from now on.
+    mutating func keep(_ record: Record) {
         historyBytes += record.cost
         historyCount += 1
     }

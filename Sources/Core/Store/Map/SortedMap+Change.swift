@@ -240,12 +240,40 @@ extension SortedMap {
             for slot in slots { unsafe removed[last].append(Self.element(leaf.reference(slot))) }
             unsafe leaf.close(slots)
             changeCount(by: -slots.count)
-            if unsafe Self.isTooEmpty(leaf) {
-                // The place is good still: its element was taken out, not given up.
-                unsafe Self.fill(at: target, in: NodeView(root))
-                shortenPath()
-            }
+            // The place is good still: its element was taken out, not given up.
+            unsafe refill(leaf, at: target)
         }
+    }
+
+    /// Takes out elements of this map, which stand in the order of their places. Those in one leaf cost one
+    /// search. The references go to whoever calls.
+    mutating func removeAll(_ elements: [Unmanaged<Element>]) {
+        var next = 0
+        while unsafe next < elements.count {
+            let target = unsafe Self.place(elements[next].toOpaque())
+            let (leaf, first) = unsafe (ownLeaf(at: target), next)
+            var slot = unsafe Self.lowerBound(leaf, target).slot
+            while unsafe slot < leaf.count, unsafe next < elements.count {
+                var end = slot
+                while unsafe end < leaf.count, unsafe next < elements.count,
+                    unsafe leaf.reference(end) == UnsafeRawPointer(elements[next].toOpaque())
+                {
+                    end += 1
+                    next += 1
+                }
+                if end > slot { unsafe leaf.close(slot..<end) }
+                slot += 1
+            }
+            precondition(next > first, "an element that is not in the map")
+            changeCount(by: first - next)
+            unsafe refill(leaf, at: target)
+        }
+    }
+
+    private mutating func refill(_ leaf: NodeView, at target: Place) {
+        guard unsafe Self.isTooEmpty(leaf) else { return }
+        unsafe Self.fill(at: target, in: NodeView(root))
+        shortenPath()
     }
 
     /// A root with one child gives way to the child.

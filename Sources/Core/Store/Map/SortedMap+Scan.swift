@@ -35,6 +35,18 @@ extension SortedMap {
             if unsafe slot == leaf.count { _ = unsafe nextLeaf() }
         }
 
+        /// Goes to the element at `target`, if there is one: without a search, if it is the next one.
+        mutating func find(_ target: Place) -> Unmanaged<Element>? {
+            if unsafe element != nil { unsafe next() }
+            if unsafe isAt(target) { return unsafe element }
+            unsafe seek(atOrAfter: target)
+            return unsafe isAt(target) ? element : nil
+        }
+
+        private func isAt(_ target: Place) -> Bool {
+            unsafe place.map { unsafe Place.compare($0, target) == 0 } ?? false
+        }
+
         /// Goes to the last element before `target`; to the last of all without one.
         mutating func seek(before target: Place?) {
             if let target = unsafe target { unsafe descend(to: target) } else { unsafe descendToEnd() }

@@ -23,18 +23,23 @@ extension Keyspace {
 
     /// Calls `body` with the current version of each key under a lease, in their order, until it says false.
     func forEachKey(ofLease id: String, _ body: (Row) -> Bool) {
+        unsafe forEachVersion(ofLease: id) { unsafe body(Row($0)) }
+    }
+
+    /// The same with versions that are lent: they live as long as they are current.
+    private func forEachVersion(ofLease id: String, _ body: (Unmanaged<Record>) -> Bool) {
+        var cursor = unsafe SortedMap<ByKey>.Cursor(current)
         coordination.forEachRecord(RowKey(.leasedKey, id)) { row in
-            unsafe leasedVersion(row.key).map(body) ?? true
+            let (id, key) = unsafe Self.parts(ofRow: row.key)
+            guard let version = unsafe cursor.find(Place(key)), unsafe Self.isLeased(version, by: id) else {
+                return true
+            }
+            return unsafe body(version)
         }
     }
 
-    /// The version that a row stands for; nil if the row was left behind.
-    private func leasedVersion(_ row: UnsafeRawBufferPointer) -> Row? {
-        let (id, key) = unsafe Self.parts(ofRow: row)
-        guard let record = unsafe current.find(Place(key))?.takeUnretainedValue(),
-            unsafe Place.compare(record.lease, id) == 0
-        else { return nil }
-        return Row(record)
+    private static func isLeased(_ version: Unmanaged<Record>?, by id: UnsafeRawBufferPointer) -> Bool {
+        unsafe version?._withUnsafeGuaranteedRef { unsafe Place.compare($0.lease, id) == 0 } ?? false
     }
 
     private static func parts(
@@ -74,7 +79,9 @@ extension Keyspace {
         for row in rows {
             unsafe row.bytes.withUnsafeBytes { row in
                 let (id, key) = unsafe Self.parts(ofRow: row)
-                if unsafe leasedVersion(row) == nil { unsafe detach(key, fromLease: id) }
+                if unsafe !Self.isLeased(current.find(Place(key)), by: id) {
+                    unsafe detach(key, fromLease: id)
+                }
             }
         }
         if rows.count == Limits.sweepCount, let last = rows.last {
@@ -84,50 +91,64 @@ extension Keyspace {
 
     // MARK: Leases that end
 
+    /// The current version of a key whose lease has ended; it is lent.
+    @unsafe private struct Ending {
+        let version: Unmanaged<Record>
+        let end: LeaseTerms.End
+
+        var place: Place { unsafe SortedMap<ByKey>.place(version.toOpaque()) }
+    }
+
     /// Deletes or releases the keys of leases that have ended, at one revision and in the order of the keys.
     /// Answers how many there were.
     mutating func endKeys(of leases: [Lease]) -> Int {
-        var doomed: [(version: Row, end: LeaseTerms.End)] = []
+        var endings: [Ending] = unsafe []
+        var rows: [DeletedRecords] = []
         for lease in leases {
-            forEachKey(ofLease: lease.id) {
-                doomed.append(($0, lease.terms.end))
+            unsafe forEachVersion(ofLease: lease.id) {
+                unsafe endings.append(Ending(version: $0, end: lease.terms.end))
                 return true
             }
-            coordination.removeAll(RowKey(.leasedKey, lease.id))
+            rows += coordination.removeAll(RowKey(.leasedKey, lease.id))
         }
-        guard !doomed.isEmpty else { return 0 }
+        let count = unsafe endings.count
+        guard count > 0 else { return 0 }
         revision = revision.next
-        if leases.count > 1 {
-            doomed.sort { unsafe Place.compare($0.version.record.key, $1.version.record.key) < 0 }
-        }
-        var rest = doomed[...]
-        while let (version, end) = rest.first {
-            guard end == .delete else {
-                _ = unsafe write(key: version.record.key, value: version.record.value, isDetached: true)
-                rest.removeFirst()
-                continue
+        if leases.count > 1 { unsafe endings.sort { unsafe Place.compare($0.place, $1.place) < 0 } }
+        var rest = unsafe endings[...]
+        while let end = unsafe rest.first?.end {
+            let part = unsafe rest.prefix(max(limits.deletionsAtOnce, 1)).prefix { unsafe $0.end == end }
+            let versions = unsafe part.map { unsafe $0.version }
+            switch end {
+            case .delete: unsafe delete(versions, of: count)
+            case .release: unsafe release(versions, of: count)
             }
-            let part = rest.prefix(max(limits.deletionsAtOnce, 1)).prefix { $0.end == .delete }
-            let records = unsafe DeletedRecords(takeOut(part.map(\.version)), endedWithLeases: true)
-            records.forEach { retire($0, causeCount: $0.leaseCount) }
-            remember(deleted: [records], count: doomed.count)
-            rest.removeFirst(part.count)
+            unsafe rest.removeFirst(part.count)
         }
-        return doomed.count
+        backlog.freeLater(rows)
+        return count
     }
 
-    /// Takes versions out of the current ones: a leaf at a time, if no other key stands between them.
-    private mutating func takeOut(_ versions: [Row]) -> [Unmanaged<Record>] {
-        var seen = 0
-        unsafe current.scan(from: Place(versions[0].record.key), to: nil) { record in
-            guard unsafe record === versions[seen].record else { return false }
-            seen += 1
-            return seen < versions.count
+    /// Deletes some of `count` keys that end together.
+    private mutating func delete(_ versions: [Unmanaged<Record>], of count: Int) {
+        unsafe current.removeAll(versions)
+        let records = unsafe DeletedRecords(versions, endedWithLeases: true)
+        records.forEach { retire($0, causeCount: $0.leaseCount) }
+        remember(deleted: [records], count: count)
+    }
+
+    /// Writes some of `count` keys that end together once more, under no lease.
+    private mutating func release(_ versions: [Unmanaged<Record>], of count: Int) {
+        let records = unsafe DeletedRecords(versions)
+        var successors: [Row] = []
+        records.forEach { old in
+            let record = unsafe Record.make(
+                key: old.key, value: old.value, createRevision: old.createRevision, modRevision: revision,
+                version: old.version + 1, type: old.type)
+            unsafe current.put(record, at: current.spot(at: Place(old.key)))
+            unsafe successors.append(Row(record))
+            keep(old)
         }
-        guard seen == versions.count else {
-            return unsafe versions.map { unsafe current.removeExisting(at: Place($0.record.key)) }
-        }
-        let range = KeyRange(start: versions[0].key, end: versions[seen - 1].key + [0])
-        return unsafe range.withPlaces { unsafe current.removeAll(from: $0, to: $1)[0] }
+        remember(rewritten: records, as: successors, count: count)
     }
 }
