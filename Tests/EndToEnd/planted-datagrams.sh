@@ -8,7 +8,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 build=.build-planted-tests
 work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-swift build --build-tests -Xswiftc -DPARLEY_PLANTED --scratch-path $build >"$work/build" 2>&1 || { tail -n 20 "$work/build"; exit 2; }
+swift build --build-tests -Xswiftc -DPARLEY_PLANTED --scratch-path $build -debug-info-format none >"$work/build" 2>&1 ||
+    { tail -n 20 "$work/build"; exit 2; }
 # A test that does not end within so many seconds has failed, too.
 try() {
     local status=0

@@ -84,8 +84,11 @@ package struct NameFigures: Judged {
         (self.peer, self.place, self.took, self.isFound) = (peer, place, took, isFound)
     }
 
+    /// From when on a lookup is slow.
+    package static let slow = Instant.Span.seconds(1)
+
     /// Whether there is nothing to tell.
-    package var isWell: Bool { isFound && took < .seconds(1) }
+    package var isWell: Bool { isFound && took < Self.slow }
 
     package func findings(by witness: Witness) -> [Finding] {
         let host = String(place.prefix { $0 != ":" })

@@ -1,5 +1,7 @@
 // Answers become bytes here: status line, fields, framing of the body (RFC 9112, section 6).
 
+import Primitives
+
 extension Connection {
     /// How the body of a streamed answer is delimited.
     enum StreamFraming: Sendable, Equatable {
@@ -18,7 +20,7 @@ extension Connection {
         precondition(phase == .answering, "there is no request to answer")
         willOutput(at: moment)
         // After 421 the client had better look for the right server anew than go on with this one.
-        let closes = response.closes || response.status == 421 || willClose
+        let closes = response.closes || response.status == 421 && !isPlanted(.keepsMisdirected) || willClose
         let count = response.body.count
         appendHead(response, moment)
         if response.status != 204, response.status != 304 {

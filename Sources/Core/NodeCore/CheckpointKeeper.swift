@@ -223,7 +223,7 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         do {
             guard offset == current.offset else { throw SnapshotProblem.gap }
             current.offset += UInt64(bytes.count)
-            if !hasMemory() {
+            if !hasMemory(), !isPlanted(.snapshotIgnoresBudget) {
                 current.reader = nil
                 giveUpWriting("the memory is needed for the leader's snapshot", into: &reports)
             }

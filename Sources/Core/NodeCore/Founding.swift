@@ -90,6 +90,7 @@ public struct Founding: Sendable {
             peers[place].answered = question
             if peers[place].disk != other.disk { firstRound = nil }
             peers[place].disk = other.disk
+            if isPlanted(.foundsWithoutAll) { return entitled }
             guard isEmpty, own < peers[0].id, awaited.isEmpty, isConfirmed(at: now) else { return nil }
             standing.founders =
                 [Founder(node: own, disk: standing.disk)]

@@ -222,7 +222,7 @@ public struct PeerLink: Sendable {
 
     /// A large request has ended after so long.
     private mutating func adapt(to span: Instant.Span, bytes: Int, at now: Instant) {
-        if span > .seconds(1) {
+        if span > .seconds(1), !isPlanted(.batchesIgnoreLine) {
             room = max(room / 2, limits.large)
             lastThin = (now, bytes * 1_000 / Int(span.milliseconds))
         }

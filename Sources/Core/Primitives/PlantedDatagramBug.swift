@@ -39,15 +39,13 @@ public enum PlantedDatagramBug: String, CaseIterable, Sendable {
 }
 
 #if PARLEY_PLANTED
-    extension PlantedDatagramBug {
-        /// The bug that this process has: the environment names it in `PARLEY_PLANT`.
-        static let planted: PlantedDatagramBug? = unsafe getenv("PARLEY_PLANT").flatMap {
-            PlantedDatagramBug(rawValue: unsafe String(cString: $0))
-        }
-    }
+    /// The bug that this process has: the environment names it in `PARLEY_PLANT`.
+    let plantedName: String? = unsafe getenv("PARLEY_PLANT").map { unsafe String(cString: $0) }
+
+    private let planted: PlantedDatagramBug? = plantedName.flatMap(PlantedDatagramBug.init)
 
     /// Whether this process has that bug.
-    public func isPlanted(_ bug: PlantedDatagramBug) -> Bool { PlantedDatagramBug.planted == bug }
+    public func isPlanted(_ bug: PlantedDatagramBug) -> Bool { planted == bug }
 #else
     /// False: a product has no planted bugs.
     @inlinable @inline(__always)

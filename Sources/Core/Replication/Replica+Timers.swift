@@ -101,7 +101,9 @@ extension Replica {
             now = now + .milliseconds(Int(ahead - (timing.wallAhead ?? ahead)))
         }
         if timing.term != raft.term { beginTerm(at: now) }
-        for number in timing.dates.takeDue(at: wall) { timing.queue.shorten(number, to: now) }
+        for number in timing.dates.takeDue(at: wall) where !isPlanted(.outageDelaysDates) {
+            timing.queue.shorten(number, to: now)
+        }
         if timing.firing.isEmpty || timing.retryAt <= now {
             let retryAt = now + limits.timerRetry
             var numbers = timing.queue.takeDue(

@@ -91,7 +91,7 @@ struct LogOpening<D: Disk> {
                 let found = try SegmentHeader.decode(
                     Array(sector[..<count]), sequence: sequence, identity: identity, file: path)
                 if sequence == newest && size < found.header.capacity {
-                    isCutShort = true
+                    isCutShort = !isPlanted(.cutLogVotes)
                     notes.append(
                         "\(path) was \(found.header.capacity) bytes long and now is \(size): what the node "
                             + "acknowledged may be missing")

@@ -90,6 +90,7 @@ extension ClusterClient {
             let (high, low) = (UInt64.random(in: 0 ... .max), UInt64.random(in: 0 ... .max))
             call.fields.append(
                 ("Idempotency-Key", "put-" + hexadecimal(high, digits: 16) + hexadecimal(low, digits: 16)))
+            if isPlanted(.repeatsPutUnkeyed) { call.fields.removeLast() }
             call.mayRepeat = true
         }
         let answer = try succeed(call)

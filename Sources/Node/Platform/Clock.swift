@@ -8,7 +8,9 @@ public import Primitives
 public enum Clock {
     /// The monotonic clock: it never goes back, and it counts the time in which the machine is suspended.
     /// What is held elsewhere runs out meanwhile.
-    public static func now() -> Instant { Instant(nanoseconds: read(CLOCK_BOOTTIME)) }
+    public static func now() -> Instant {
+        Instant(nanoseconds: read(isPlanted(.sleepDoesNotCount) ? CLOCK_MONOTONIC : CLOCK_BOOTTIME))
+    }
 
     /// How long to wait at a stretch, in nanoseconds. The kernel's own timeouts don't count the time in which
     /// the machine is suspended, so nobody sleeps for longer than a second without looking at the clock.

@@ -2,12 +2,14 @@
 
 import CPlatform
 import Glibc
+import Primitives
 
 /// The memory of this process.
 public enum Memory {
     /// What the container has (control groups of either version), or else the machine, in bytes.
     public static func available() -> Int {
         let machine = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
+        if isPlanted(.ignoresContainer) { return machine }
         let groups = contents(of: "/proc/self/cgroup") ?? ""
         return min(machine, limit(inGroups: groups, read: contents(of:)) ?? machine)
     }
@@ -70,7 +72,7 @@ public enum Memory {
 
     /// Gives what was freed back to the kernel. Takes milliseconds for each 100 MB, in which other threads
     /// may have to wait for memory.
-    public static func trim() { parley_trim_memory() }
+    public static func trim() { if !isPlanted(.keepsFreedMemory) { parley_trim_memory() } }
 
     /// The beginning of a small file of the kernel's; nil if there is none.
     private static func contents(of path: String) -> String? {

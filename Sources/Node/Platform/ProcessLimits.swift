@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// What the kernel lets this process have.
 public enum ProcessLimits {
@@ -8,6 +9,7 @@ public enum ProcessLimits {
     /// Login shells and containers often begin with 1,024, and leave it to the process to ask for more
     /// (getrlimit(2): the soft limit may be raised up to the hard one).
     public static func allowDescriptors(_ wanted: Int) -> Int {
+        if isPlanted(.keepsFewDescriptors) { return wanted }
         let kind = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limit = rlimit()
         guard getrlimit(kind, &limit) == 0 else { return 1024 }

@@ -49,6 +49,7 @@ public final class LogSink: Sendable {
             queue.pending.subtract(1, ordering: .relaxed)
             queue.lost.add(1, ordering: .relaxed)
         }
+        if isPlanted(.logLinesBlock) { _ = flush(within: .seconds(3_600)) }
     }
 
     /// Waits until all lines are written, but no longer than `patience`; whether they are.

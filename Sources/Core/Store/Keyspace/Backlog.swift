@@ -202,7 +202,7 @@ extension Keyspace {
     }
 
     private func entersAtOnce(_ count: Int) -> Bool {
-        backlog.isEmpty && count <= limits.deletionsAtOnce
+        backlog.isEmpty && (count <= limits.deletionsAtOnce || isPlanted(.historyInOneTurn))
     }
 
     private mutating func enter(rewritten records: DeletedRecords, as rows: [Row], at time: WallTime) {

@@ -6,7 +6,7 @@ import Store
 extension NativeAPI {
     /// Whether a part of a list is to be made elsewhere. `rows` are what it shows.
     func takesLong(_ rows: some Sequence<Row>, withValues: Bool = true, _ context: AnswerContext) -> Bool {
-        guard !context.mayTakeLong else { return false }
+        guard !context.mayTakeLong, !isPlanted(.listsInOneTurn) else { return false }
         var bytes = 0
         for row in rows {
             bytes += 100 + row.keyCount + (withValues ? row.valueCount : 0)

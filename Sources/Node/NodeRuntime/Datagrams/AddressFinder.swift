@@ -1,5 +1,6 @@
 // Peers are given by URLs whose hosts may be names, and names are looked up by blocking: so threads do that,
 // again and again, because addresses change where containers come and go.
+import Findings
 import Platform
 import Primitives
 
@@ -87,9 +88,10 @@ private struct Seeker: ~Copyable {
             // What was found once stays good while the name server is away.
             if !found.isEmpty, names != known, report(peer, place, found) { known = names }
             // Numbers stay what they are.
-            if known == [place] { return }
+            if known == [place] || isPlanted(.keepsFirstAddress) { return }
             let next = Clock.now() + Self.pause
-            let renewal = found.isEmpty || took >= Self.pause ? Self.renewalInTrouble : Self.renewal
+            let isWell = !found.isEmpty && took < NameFigures.slow
+            let renewal = isWell ? Self.renewal : Self.renewalInTrouble
             if !known.isEmpty { inboxes.wishes.wait(until: next + renewal, into: &wished) }
             wished.removeAll()
             inboxes.end.wait(until: next, into: &ended)

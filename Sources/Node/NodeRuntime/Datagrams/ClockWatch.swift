@@ -55,7 +55,7 @@ final class ClockWatch {
     func logTime(_ wall: WallTime, after last: WallTime, at now: Instant, _ probes: ClockProbes) -> WallTime {
         let start = start ?? (now, last)
         self.start = start
-        guard !trust.isConfirmed else { return wall }
+        guard !trust.isConfirmed, !isPlanted(.followsUnconfirmedClock) else { return wall }
         let others = probes.row(at: now, clock: Clock.wallMicroseconds())
             .map { WallTime(milliseconds: wall.milliseconds + $0.estimate / 1_000) }
         if !others.isEmpty { return (others + [wall]).filter { $0 >= last }.min() ?? last }

@@ -171,6 +171,7 @@ extension NodeLoop {
     private func note(advertised url: ArraySlice<UInt8>?, by peer: NodeID) {
         let url = url.flatMap { Roster.isFitToTell($0) ? String(decoding: $0, as: UTF8.self) : nil }
         guard let known = roster.member(peer), known.advertised != url else { return }
+        if isPlanted(.ignoresAdvertised) { return }
         roster.advertise(url, for: peer)
         if leaderHint?.name == known.name { leaderHint?.url = url ?? known.url }
     }

@@ -73,7 +73,7 @@ extension NodeLoop {
             server.finishConnections(at: now)
         } else if drain.endsAt == .never, server.isQuiet || now >= drain.leavesAt {
             self.drain?.endsAt = now + Drain.handshake
-            server.dropNewcomers()
+            if !isPlanted(.stopResetsClients) { server.dropNewcomers() }
         }
     }
 

@@ -46,6 +46,8 @@ func makeServer(
     }
     return try HTTPServer(
         listeningOn: configuration.listen, limits: limits, maxConnections: places.ofClients,
-        reserve: .init(places: Places.ofPeers) { $0.path.starts(with: "/peer/".utf8) },
+        reserve: .init(places: Places.ofPeers) {
+            $0.path.starts(with: "/peer/".utf8) && !isPlanted(.peersHaveNoPlaces)
+        },
         name: "parley/\(parleyVersion)", handshakes: handshakes, admission: gate.admit)
 }

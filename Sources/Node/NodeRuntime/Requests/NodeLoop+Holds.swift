@@ -138,7 +138,9 @@ extension NodeLoop {
                     "lease '\(hold.lease)' could not be renewed in time: it may have expired")
                 continue
             }
-            if hold.renewAt <= now, server.silence(of: connection) > Self.longestSilence {
+            if hold.renewAt <= now, server.silence(of: connection) > Self.longestSilence,
+                !isPlanted(.renewsForVanished)
+            {
                 // What is held must not outlast a client that has vanished by more than its time to live.
                 hold.renewAt = now + min(Self.renewalInterval(hold.timeToLive), .seconds(1))
             } else if hold.renewAt <= now {

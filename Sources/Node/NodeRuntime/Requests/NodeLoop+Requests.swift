@@ -283,7 +283,7 @@ extension NodeLoop {
         case .linearizable: return .later
         case .stale(let maxLag, let orLinearizable):
             guard let maxLag, node.replica.raft.role != .leader else { return .now }
-            let current = node.replica.currentAsOf
+            let current = node.replica.currentAsOf ?? (isPlanted(.oldCopyIsFresh) ? startedAt : nil)
             if let current, now - current <= maxLag { return .now }
             if orLinearizable { return .later }
             let reason = "no leader has confirmed this node's copy since its start: nobody knows its age"

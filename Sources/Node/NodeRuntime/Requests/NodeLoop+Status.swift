@@ -14,7 +14,7 @@ extension NodeLoop {
             node: node, configuration: configuration, roster: roster, leaderHint: leaderHint, now: now,
             isClockWrong: clockWatch.isWrong, isStopping: drain != nil, missingVote: missingVote,
             isRemoved: isRemoved,
-            shortage: room.obstacle, copies: copies, late: lateNodes
+            shortage: room.obstacle, copies: copies, late: isPlanted(.behindPassesForWell) ? [] : lateNodes
         ).status(
             leaderSince: leaderSince, startedAt: startedAt, logBytes: metrics.logBytes,
             inboxDepth: inboxes[configuration.name].messages.count,

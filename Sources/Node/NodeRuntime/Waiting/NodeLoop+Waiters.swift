@@ -108,6 +108,7 @@ extension NodeLoop {
     /// Gives up the connection of a client that waited and has vanished meanwhile, so that what it waited for
     /// goes to the next one.
     @discardableResult func dropIfSilent(_ connection: ConnectionID) -> Bool {
+        if isPlanted(.grantsToVanished) { return false }
         guard server.silence(of: connection) > Self.longestSilence else { return false }
         server.close(connection)
         forget(connection)

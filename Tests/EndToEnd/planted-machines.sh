@@ -1,0 +1,67 @@
+#!/usr/bin/env bash
+# Every bug that a test build can bring back in real processes is brought back. The test that stands beside it below must pass
+# without it and fail with it. Needs root and ../shared/cases, and half an hour beside the builds.
+#
+#   Tests/EndToEnd/planted-machines.sh [NAME...]     all bugs, or these
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+declare -A finder=(
+    [foundsWithoutAll]='by_script disks'
+    [cutLogVotes]='by_case segment-cut'
+    [behindPassesForWell]='by_script thin-line'
+    [transportLooksUp]='by_case network/dead-name'
+    [keepsFirstAddress]='by_case network/swapped-addresses'
+    [keepsMisdirected]='by_suite NamedPeerTests'
+    [ignoresAdvertised]='by_script peers'
+    [endsMovingBatch]='by_case network/thin-link'
+    [batchesIgnoreLine]='by_suite PeerLinkTests'
+    [renewsForVanished]='by_script vanished'
+    [grantsToVanished]='by_script vanished'
+    [peersHaveNoPlaces]='by_case idle-clients-lock-out-peers'
+    [keepsFewDescriptors]='by_case network/few-descriptors'
+    [logLinesBlock]='by_case network/unread-log'
+    [listsInOneTurn]='by_script room'
+    [historyInOneTurn]='by_suite LongChangeTests'
+    [ignoresContainer]='by_script room'
+    [keepsFreedMemory]='by_case delete-frees-nothing'
+    [snapshotIgnoresBudget]='by_script room'
+    [followsUnconfirmedClock]='by_script clock-set'
+    [outageDelaysDates]='by_case run-at-after-an-outage'
+    [sleepDoesNotCount]='by_script clock-set'
+    [oldCopyIsFresh]='by_script clock-set'
+    [stopResetsClients]='by_case stop-resets-clients'
+    [repeatsPutUnkeyed]='by_suite FailoverTests'
+)
+swift build -c release -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted -debug-info-format none --product parley
+swift build --build-tests -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted-tests -debug-info-format none
+work=$(mktemp -d "${TMPDIR:-/tmp}/parley-planted.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+export PARLEY_BIN=$PWD/.build-planted/release/parley TMPDIR=$work
+
+by_script() { timeout 600 bash "Tests/EndToEnd/$1.sh"; }
+by_case() { bash ../shared/cases/run.sh "$PARLEY_BIN" "$1"; }
+by_suite() { timeout 600 swift test --skip-build --scratch-path .build-planted-tests --filter "\.$1/"; }
+passes() { PARLEY_PLANT=$1 $2 </dev/null >"$work/said" 2>&1; } # passes BUG FINDER
+complaint() { grep -a -m1 'FAILED\|^SHORT\|✘\|ended with' "$work/said" | cut -c1-200; }
+
+declare -A is_sound=()
+found=0 missed=()
+[ $# -gt 0 ] || set -- $(sed -n 's/^    case //p' Sources/Core/Primitives/PlantedMachineBug.swift)
+for name; do
+    by=${finder[$name]:?no test is named for $name}
+    if [ -z "${is_sound[$by]:-}" ] && ! passes none "$by"; then
+        missed+=("$name")
+        echo "$name: ${by#* } fails without the bug, too: $(complaint)"
+        continue
+    fi
+    is_sound[$by]=1
+    if passes "$name" "$by"; then
+        missed+=("$name")
+        echo "$name: not found by ${by#* }"
+    else
+        found=$((found + 1))
+        echo "$name: found: $(complaint)"
+    fi
+done
+echo "$found planted bugs found, ${#missed[@]} not: ${missed[*]:-}"
+[ ${#missed[@]} = 0 ]
