@@ -294,6 +294,7 @@ private func place(of url: String) -> String {
                     bytes += piece
                     offsets.append(offset)
                     if isLast { return (bytes, offsets, "done") }
+                    #expect(transport.post(.continueFetch(id: 5)))
                 case .fetchFailed(5, let reason): return (bytes, offsets, reason)
                 default: Issue.record("\(report)")
                 }
@@ -337,6 +338,26 @@ private func place(of url: String) -> String {
         #expect(try run("\(server.url)/big").end == "the response is larger than 1000 bytes")
         #expect(try run("\(server.url)/resource", limit: 0).end == "nothing to fetch")
         #expect(try run("http://127.0.0.1:1/resource").end.contains("connect"))
+    }
+
+    @Test func `a fetch rests after each range, and can be cancelled then`() throws {
+        let server = try EchoServer(resource: resource)
+        let reports = try Mailbox<PeerReport>(capacity: 100)
+        var limits = PeerTransport.Limits()
+        (limits.fetches, limits.fetchChunk) = (1, 1000)
+        let transport = try PeerTransport(limits: limits) { _ = reports.post($0) }
+        let address = try SocketAddress.resolve(place(of: server.url))
+        #expect(transport.post(.locate(peer: NodeID(1), place: place(of: server.url), addresses: address)))
+        for id: UInt64 in [1, 2] {
+            let url = "\(server.url)/resource"
+            #expect(transport.post(.fetch(id: id, peer: NodeID(1), url: url, offset: 0, limit: .max)))
+            var (first, more): ([PeerReport], [PeerReport]) = ([], [])
+            reports.wait(until: Clock.now() + .seconds(10), into: &first)
+            reports.wait(until: Clock.now() + .milliseconds(200), into: &more)
+            #expect(
+                first + more == [.fetched(id: id, offset: 0, bytes: Array(resource[..<1000]), isLast: false)])
+            #expect(transport.post(.cancelFetch(id: id)))
+        }
     }
 
     @Test func `a cancelled fetch is silent and makes room`() throws {

@@ -73,6 +73,20 @@ import Wire
         #expect(offer(20, term: 2) != nil, "the core must not wait for a fetch that is over")
     }
 
+    @Test mutating func `a fetch is not given up while it waits for the disk`() throws {
+        let offered = offer(10)
+        let id = try #require(offered)
+        _ = step(.fetched(id: id, offset: 0, bytes: [1], isLast: false))
+        #expect(node.paceFetch(isDiskBehind: true, at: now) == nil)
+        now = now + .seconds(60)
+        _ = step(.timeout)
+        #expect(node.paceFetch(isDiskBehind: false, at: now) == id)
+        #expect(node.paceFetch(isDiskBehind: false, at: now) == nil, "each part is asked for once")
+        now = now + .seconds(5)
+        _ = step(.timeout)
+        #expect(offer(10) != nil, "the wait for the line counts")
+    }
+
     @Test mutating func `a fetch of which nothing comes is given up, with more patience each time`() {
         for patience in [5, 10, 20, 30, 30] {
             #expect(offer(10) != nil)

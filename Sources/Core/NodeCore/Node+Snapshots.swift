@@ -1,5 +1,5 @@
 import Consensus
-import Primitives
+public import Primitives
 import Replication
 
 /// A snapshot that is being fetched.
@@ -10,6 +10,10 @@ struct SnapshotFetch: Sendable {
     var deadline: Instant
     /// Whether a part of it has come.
     var hasBegun = false
+    /// Whether all of them have.
+    var isWhole = false
+    /// Whether the next part is still to be asked for.
+    var isResting = false
 }
 
 /// How long a node waits for a part of a snapshot before it asks for the snapshot again: longer each time
@@ -45,9 +49,20 @@ extension Node {
         guard let fetch = fetching, fetch.id == id else { return }
         // When all is here only the disk is waited for.
         fetching?.hasBegun = true
+        fetching?.isWhole = isLast
+        fetching?.isResting = !isLast
         fetching?.deadline = isLast ? .never : now + fetchPatience.span
         pending.append(
             .checkpoint(.receive(fetch.reference, offset: offset, bytes: bytes, isLast: isLast)))
+    }
+
+    /// The fetch whose next part is to be asked for now, if any. None is while the disk is behind with those
+    /// that have come, and that time does not count against the fetch.
+    public mutating func paceFetch(isDiskBehind: Bool, at now: Instant) -> UInt64? {
+        guard let fetch = fetching, fetch.isResting else { return nil }
+        fetching?.isResting = isDiskBehind
+        fetching?.deadline = isDiskBehind ? .never : now + fetchPatience.span
+        return isDiskBehind ? nil : fetch.id
     }
 
     /// Gives a fetch up of which nothing has come for long: the question or its answer is probably lost. The
@@ -61,6 +76,13 @@ extension Node {
         step(.snapshotFailed(fetch.reference), now, wall)
     }
 
+    private mutating func endFetch(of reference: SnapshotReference) {
+        // By now another one may be on its way, of which the core must still hear.
+        guard let fetch = fetching, fetch.reference == reference else { return }
+        if !fetch.isWhole { pending.append(.cancelFetch(id: fetch.id)) }
+        fetching = nil
+    }
+
     mutating func take(_ report: CheckpointReport, _ now: Instant, _ wall: WallTime) {
         switch report {
         case .written(let reference, let cutBelow, _, _):
@@ -68,15 +90,11 @@ extension Node {
         case .failed: step(.checkpointFailed, now, wall)
         case .damaged(let position, _): step(.checkpointDamaged(position), now, wall)
         case .snapshotLoaded(let keyspace, let reference):
-            // By now another one may be on its way, of which the core must still hear.
-            if fetching?.reference == reference { fetching = nil }
+            endFetch(of: reference)
             fetchPatience.reset()
             step(.snapshotLoaded(keyspace, reference), now, wall)
         case .snapshotFailed(let reference, _):
-            if let fetch = fetching, fetch.reference == reference {
-                pending.append(.cancelFetch(id: fetch.id))
-                fetching = nil
-            }
+            endFetch(of: reference)
             step(.snapshotFailed(reference), now, wall)
         case .snapshotStored: break  // The owner loads it.
         case .part: break  // For the peer that asked; the owner answers it.

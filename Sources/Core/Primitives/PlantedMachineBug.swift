@@ -55,6 +55,8 @@ public enum PlantedMachineBug: String, Sendable {
     case keepsFreedMemory
     /// The leader's snapshot is loaded beside the state, whatever the budget.
     case snapshotIgnoresBudget
+    /// Its parts are fetched as fast as they come, however slow the disk is.
+    case fetchOutrunsDisk
 
     // MARK: Clocks
 

@@ -10,8 +10,10 @@ public enum PeerCommand: Sendable {
     /// ``PeerReport/answered(peer:batch:status:body:)`` or ``PeerReport/failed(peer:batch:reason:reached:)``.
     case send(peer: NodeID, batch: UInt64, url: String, body: [UInt8])
     /// GET a large resource of a peer from `offset` on, in ranges of ``PeerTransport/Limits/fetchChunk``
-    /// bytes, no more than `limit` bytes in all.
+    /// bytes, no more than `limit` bytes in all. It rests after each range.
     case fetch(id: UInt64, peer: NodeID, url: String, offset: UInt64, limit: UInt64)
+    /// Ask for the next range of a fetch that rests; other ids are ignored.
+    case continueFetch(id: UInt64)
     /// End a fetch without a report; unknown ids are ignored.
     case cancelFetch(id: UInt64)
     /// Drop a peer's connections, queue, addresses and state; what was under way is reported as failed.

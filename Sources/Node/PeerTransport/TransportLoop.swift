@@ -31,6 +31,8 @@ struct TransportLoop: ~Copyable {
     /// When to see which batches still move.
     private var nextLook = Instant.never
     private var fetches = 0
+    /// Those of them that wait until the owner has room for more.
+    private var resting: [UInt64: Fetch] = [:]
     /// By descriptor: whether libcurl's socket is in the poller, as far as we were told.
     private var watched: [Bool] = []
     private var now = Instant.zero
@@ -116,6 +118,8 @@ struct TransportLoop: ~Copyable {
             }
             fetches += 1
             fetchNext(Fetch(id: id, peer: peer, url: url, offset: offset, left: limit, limits: limits))
+        case .continueFetch(let id):
+            if let fetch = resting.removeValue(forKey: id) { fetchNext(fetch) }
         case .cancelFetch(let id):
             cancelFetch(id)
         case .forget(let peer):
@@ -171,6 +175,7 @@ struct TransportLoop: ~Copyable {
             _ = multi.cancel(place)
             report(.fetchFailed(id: fetch.id, reason: "the transport was stopped"))
         }
+        for id in resting.keys { report(.fetchFailed(id: id, reason: "the transport was stopped")) }
         // Commands that came too late for a turn.
         var rest: [PeerCommand] = []
         commands.drain(into: &rest)
@@ -179,7 +184,7 @@ struct TransportLoop: ~Copyable {
             case .send(let peer, let batch, _, _):
                 report(.failed(peer: peer, batch: batch, reason: "the transport was stopped", reached: false))
             case .fetch(let id, _, _, _, _): report(.fetchFailed(id: id, reason: "the transport was stopped"))
-            case .locate, .cancelFetch, .forget, .say, .stop: break
+            case .locate, .continueFetch, .cancelFetch, .forget, .say, .stop: break
             }
         }
     }
@@ -290,7 +295,7 @@ extension TransportLoop {
         guard next.offset < range.total else { return endWell(fetch, finished.body) }
         report(.fetched(id: fetch.id, offset: fetch.offset, bytes: finished.body, isLast: false))
         guard next.left > 0 else { return end(next, "the resource is larger than the limit") }
-        fetchNext(next)
+        resting[next.id] = next
     }
 
     private mutating func endWell(_ fetch: Fetch, _ bytes: [UInt8]) {
@@ -304,6 +309,7 @@ extension TransportLoop {
     }
 
     private mutating func cancelFetch(_ id: UInt64) {
+        if resting.removeValue(forKey: id) != nil { fetches -= 1 }
         for place in work.indices {
             guard case .fetch(let fetch) = work[place], fetch.id == id else { continue }
             work[place] = .none

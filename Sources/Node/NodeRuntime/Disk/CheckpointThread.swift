@@ -28,9 +28,11 @@ struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
     }
 
     private mutating func turn() -> Bool {
-        batch.removeAll(keepingCapacity: true)
         inbox.wait(until: keeper.wake, into: &batch)
         let goesOn = keeper.take(batch, at: Clock.now(), into: &news)
+        let parts = batch.count { if case .receive = $0 { true } else { false } }
+        batch.removeAll(keepingCapacity: true)
+        if parts > 0 { reports.deliver(.partsTaken(parts)) }
         if goesOn { keeper.write(at: Clock.now(), into: &news) }
         for report in news { reports.deliver(.checkpoint(report)) }
         news.removeAll(keepingCapacity: true)

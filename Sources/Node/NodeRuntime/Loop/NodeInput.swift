@@ -11,6 +11,8 @@ enum NodeInput: Sendable {
     case log(LogReport, took: Instant.Span)
     /// The checkpoint thread has done something.
     case checkpoint(CheckpointReport)
+    /// It is done with so many parts of a snapshot.
+    case partsTaken(Int)
     /// The node can't go on.
     case fatal(String)
     /// News of the peers.

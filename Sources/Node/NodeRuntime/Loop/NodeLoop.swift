@@ -413,6 +413,7 @@ final class NodeLoop {
         switch input {
         case .log(let report, let took): take(report, took)
         case .checkpoint(let report): take(report)
+        case .partsTaken(let count): noteWaitingParts(-count)
         case .fatal(let reason): failure = reason
         case .peer(let report): take(report)
         case .address(let peer, let address): datagrams.note(address, of: peer)

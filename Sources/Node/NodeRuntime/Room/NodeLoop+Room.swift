@@ -49,6 +49,7 @@ extension NodeLoop {
 
     func handOver(_ command: CheckpointCommand) {
         if case .write = command { room.frozenState = stateBytes }
+        if case .receive = command { noteWaitingParts(1) }
         checkpoints.deliver(command)
     }
 
@@ -98,24 +99,7 @@ extension NodeLoop {
             deadline: now + .seconds(1), on: nil)
     }
 
-    /// Loads a snapshot of the leader for which there was no memory beside the present state. The node stands
-    /// still meanwhile: it has nothing to answer from.
-    func replaceState(by reference: SnapshotReference) {
-        guard reference.position.index > node.replica.keyspace.appliedIndex else {
-            return step(.checkpoint(.snapshotFailed(reference, "the state is newer by now")))
-        }
-        node.dropState()
-        Memory.trim()
-        do {
-            let (keyspace, _) = try checkpointStore.load(reference.position)
-            step(.checkpoint(.snapshotLoaded(keyspace, reference)))
-        } catch {
-            // The next start goes by the checkpoint before.
-            failure = "the leader's snapshot \(reference.position) can't be loaded: \(error)"
-        }
-    }
-
-    private var checkpointStore: CheckpointStore<PosixDisk> {
+    var checkpointStore: CheckpointStore<PosixDisk> {
         CheckpointStore(disk: PosixDisk(), directory: configuration.dataDirectory + "/checkpoints")
     }
 

@@ -31,6 +31,8 @@ struct RoomWatch {
     var frozenState: Int?
     /// Another checkpoint is to follow the one that is given up.
     var wantsCheckpoint = false
+    /// How many parts of a snapshot are still to be written.
+    var waitingParts = 0
     /// When people are warned next.
     var warnsAt = Instant.zero
     /// Whether people were told that writes are refused.
