@@ -120,10 +120,10 @@ same "deb: bash completes commands" status "$(inside bash -c '
 # Encrypted, as the settings file says.
 settings=$root/etc/default/parley
 cp "$settings" "$WORK/settings"
-check "deb: certificates for the node" quietly inside sh -euc "cd /root; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
+check "deb: certificates for the node" quietly inside sh -euc "cd /srv; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
 sed -i 's/^#\(PARLEY_TLS_[A-Z_]*=.*alpha\)/\1/; s/^#\(PARLEY_TLS_CLIENT_CA=\)/\1/' "$settings"
 inside systemctl restart parley
-secure() { request --cacert "$root/root/ca.crt" --cert "$root/root/me.crt" --key "$root/root/me.key" https://127.0.0.1:7071/kv/greeting; }
+secure() { request --cacert "$root/srv/ca.crt" --cert "$root/srv/me.crt" --key "$root/srv/me.key" https://127.0.0.1:7071/kv/greeting; }
 check "deb: it speaks HTTPS" within 10 quietly secure
 cp "$WORK/settings" "$settings"
 inside systemctl restart parley
