@@ -9,11 +9,11 @@ import Wire
 
 /// A node that knows less of the members than others do.
 @Suite struct StrangerTests {
-    private static let founders = Configuration(voters: (1...3).map { NodeID($0) })
+    static let founders = Configuration(voters: (1...3).map { NodeID($0) })
     private var node = Self.node(Keyspace())
 
     /// Node 1 of three, with this state.
-    private static func node(_ keyspace: Keyspace, _ members: Configuration = founders) -> Node {
+    static func node(_ keyspace: Keyspace, _ members: Configuration = founders) -> Node {
         let position = LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm)
         let base = SnapshotReference(position: position, configuration: members)
         let state = HardState(term: position.term, commit: position.index)

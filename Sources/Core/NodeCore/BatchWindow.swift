@@ -23,9 +23,14 @@ struct BatchWindow {
         return processes[processes.count - 1].insert(batch)
     }
 
+    /// How many later batches the process that was heard last had sent before this one of its came.
+    func lateness(of batch: UInt64) -> UInt64 {
+        processes.last.map { $0.newest - min($0.newest, batch) } ?? 0
+    }
+
     private struct Process {
         let incarnation: UInt64
-        private var newest: UInt64 = 0
+        private(set) var newest: UInt64 = 0
         private var seen = [UInt64](repeating: 0, count: 16)
 
         init(incarnation: UInt64) { self.incarnation = incarnation }

@@ -49,6 +49,8 @@ extension Node {
             envelope.from == links[place].id,
             links[place].note(envelope, at: now)
         else { return }
-        for message in envelope.messages { step(.received(message, from: envelope.from), now, wall) }
+        for message in envelope.messages where !links[place].isOutdated(message, of: envelope.batch) {
+            step(.received(message, from: envelope.from), now, wall)
+        }
     }
 }

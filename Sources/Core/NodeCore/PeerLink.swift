@@ -36,6 +36,8 @@ public struct PeerLink: Sendable {
         var trust = Instant.Span.milliseconds(700)
         /// How long the peer may take to acknowledge what is large before it is sent again.
         var acknowledgement = Instant.Span.seconds(2)
+        /// How many later batches of the peer may have come before a hand-over that still counts.
+        var handOverLateness: UInt64 = 8
     }
 
     package let id: NodeID
@@ -144,6 +146,12 @@ public struct PeerLink: Sendable {
         isFailing = false
         lastHeard = now
         return true
+    }
+
+    /// Whether a message of the batch that was noted last is a hand-over from long ago. The leader has given
+    /// that up, and would lose its office for nothing; or it repeats it with each heartbeat.
+    func isOutdated(_ message: PeerMessage, of batch: UInt64) -> Bool {
+        message.handsOver && seen.lateness(of: batch) > limits.handOverLateness
     }
 
     mutating func hold(_ request: Held) { held.append(request) }
