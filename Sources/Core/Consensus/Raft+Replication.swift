@@ -94,7 +94,8 @@ extension Raft {
     ) {
         guard let place = leadership?.place(of: node), let begun = leadership?.reads.number else { return }
         leadership?.peers[place].heard(at: now)
-        leadership?.peers[place].retryIfLate(options.heartbeatInterval * 2, at: now)
+        let patience = options.heartbeatInterval * 2
+        leadership?.peers[place].retryIfLate(patience, at: now)
         // A round that has not begun can't have been answered.
         leadership?.peers[place].acknowledged(round: min(round, begun))
         finishReads(into: &effects)
@@ -155,7 +156,8 @@ extension Raft {
         guard hearsQuorum(at: now) || isPlanted(.leadsWithoutQuorum) else {
             return enter(.follower, term, nil, because: .quorumLost, at: now, into: &effects)
         }
-        leadership?.nextHeartbeat = now + options.heartbeatInterval
+        let nextHeartbeat = now + options.heartbeatInterval
+        leadership?.nextHeartbeat = nextHeartbeat
         sendHeartbeats(into: &effects)
         resumeTransfer(into: &effects)
     }

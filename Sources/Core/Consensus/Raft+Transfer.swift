@@ -17,8 +17,9 @@ extension Raft {
         }
         // "If leadership transfer does not complete after about an election timeout, the prior leader aborts
         // the transfer and resumes accepting client requests."
+        let deadline = now + options.electionTimeout.upperBound
         self.leadership?.transfer = Leadership.Transfer(
-            target: target, deadline: now + options.electionTimeout.upperBound, isHurried: isHurried)
+            target: target, deadline: deadline, isHurried: isHurried)
         resumeTransfer(into: &effects)
     }
 

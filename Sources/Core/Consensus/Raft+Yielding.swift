@@ -26,9 +26,10 @@ extension Raft {
         }
         if let heir { return transferLeadership(to: heir, at: now, into: &effects) }
         // All have had their turn, or can't be reached.
+        let nextTry = now + options.electionTimeout.upperBound * 10
         self.leadership?.isLastResort = true
         self.leadership?.passedOver = []
-        self.leadership?.yieldsAt = now + options.electionTimeout.upperBound * 10
+        self.leadership?.yieldsAt = nextTry
     }
 
     private func isHeard(_ peer: Progress, at now: Instant) -> Bool {

@@ -8,6 +8,7 @@ public import Primitives
 public struct Raft: Sendable {
     let options: Options
     var generator: SeededGenerator
+    private let inPlace = KeptInPlace()
 
     /// What the node is doing.
     public internal(set) var role = Role.follower

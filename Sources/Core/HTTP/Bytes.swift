@@ -24,7 +24,10 @@ func append(_ text: StaticString, to output: inout [UInt8]) {
 }
 
 /// Appends CR LF.
-func appendLineEnd(to output: inout [UInt8]) { append("\r\n", to: &output) }
+func appendLineEnd(to output: inout [UInt8]) {
+    output.append(13)
+    output.append(10)
+}
 
 /// Appends a number in decimal.
 func appendDecimal(_ number: some FixedWidthInteger, to output: inout [UInt8]) {

@@ -36,6 +36,7 @@ public struct Connection: Sendable {
     let limits: Limits
     private var admission: Admission?
     var phase = Phase.head
+    private let inPlace = KeptInPlace()
 
     // Input: what is unread begins at `cursor`.
     private var input: [UInt8] = []
@@ -249,9 +250,7 @@ extension Connection {
     public mutating func nextRequest() -> Request? {
         guard phase == .ready, !isAbandoned else { return nil }
         phase = .answering
-        let request = pending
-        pending = nil
-        return request
+        return pending.take()
     }
 
     /// Whether a request was given out and its answer is not complete.

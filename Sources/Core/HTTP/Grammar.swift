@@ -11,6 +11,14 @@ func isTokenByte(_ byte: UInt8) -> Bool {
 /// Whether a byte may stand in a field value: no control character but tab (RFC 9110, section 5.5).
 func isValueByte(_ byte: UInt8) -> Bool { byte >= 0x20 && byte != 0x7f || byte == 0x09 }
 
+/// Whether all of them may.
+func areValueBytes(_ bytes: Span<UInt8>) -> Bool {
+    // Without a way out of the loop, so that it takes many bytes at a time: tokens are long.
+    var faults: UInt8 = 0
+    for place in bytes.indices { faults |= isValueByte(bytes[place]) ? 0 : 1 }
+    return faults == 0
+}
+
 /// Whether a byte is white space within a line.
 func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
 

@@ -227,11 +227,9 @@ struct HeadParser: Sendable {
             throw ProtocolError(.fieldsTooLarge, "there are too many header lines")
         }
         let value = trimmed(bytes, colon + 1..<content.upperBound)
-        // Without a way out of the loop, so that it takes many bytes at a time: tokens are long.
-        var faults: UInt8 = 0
-        let text = bytes.extracting(value)
-        for place in text.indices { faults |= isValueByte(text[place]) ? 0 : 1 }
-        guard faults == 0 else { throw .bad("a header value has a control character") }
+        guard areValueBytes(bytes.extracting(value)) else {
+            throw .bad("a header value has a control character")
+        }
         let name = content.lowerBound..<colon
         if lines.isEmpty { lines.reserveCapacity(8) }
         lines.append(

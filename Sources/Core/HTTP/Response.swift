@@ -86,6 +86,10 @@ public struct Response: Sendable {
     }
 
     private mutating func appendValue(_ value: Span<UInt8>) {
+        if areValueBytes(value) {
+            unsafe value.withUnsafeBufferPointer { unsafe lines.append(contentsOf: $0) }
+            return appendLineEnd(to: &lines)
+        }
         for place in 0..<value.count {
             let byte = value[place]
             if isValueByte(byte) {
@@ -101,10 +105,11 @@ public struct Response: Sendable {
 
     private mutating func begin(_ name: StaticString) {
         assert(!isFraming(name), "the connection sets this field")
-        if lines.isEmpty { lines.reserveCapacity(192) }
+        if lines.isEmpty { lines.reserveCapacity(320) }
         seen |= Response.mark(of: name)
         append(name, to: &lines)
-        append(": ", to: &lines)
+        lines.append(UInt8(ascii: ":"))
+        lines.append(UInt8(ascii: " "))
     }
 
     private static func mark(of name: StaticString) -> UInt64 {

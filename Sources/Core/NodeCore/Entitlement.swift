@@ -64,7 +64,7 @@ public struct Entitlement: Sendable {
     }
 
     /// What this node says to another one that asks.
-    public func testimony(of node: borrowing Node, for peer: NodeID) -> Testimony {
+    public func testimony(of node: Node, for peer: NodeID) -> Testimony {
         let standing = standing ?? Standing(disk: 0, hasVote: true)
         // Who has entries and no vote can say neither that there is no cluster nor who founded it.
         let isKnown = standing.hasVote || node.replica.raft.lastIndex == .zero

@@ -6,16 +6,16 @@ import Primitives
 public import Store
 public import WatchForms
 
-/// What a read came to.
+/// What a read came to. The rare cases are boxed: the largest one would be copied with each answer.
 public enum ReadAnswer: Sendable {
     /// This is the answer.
     case answer(HTTP.Response)
     /// The answer's head; the body comes in parts from the second value.
-    case stream(HTTP.Response, RangeLines)
+    indirect case stream(HTTP.Response, RangeLines)
     /// The answer's head; the body comes from the node's watches.
-    case watch(HTTP.Response, WatchRequest)
+    indirect case watch(HTTP.Response, WatchRequest)
     /// The answer's head; the body tells how a lock or an election stands, again and again.
-    case seatWatch(HTTP.Response, SeatWatch)
+    indirect case seatWatch(HTTP.Response, SeatWatch)
     /// It takes long to make the answer: ask again where nobody has to wait for that, and say so with
     /// ``AnswerContext/mayTakeLong``.
     case long

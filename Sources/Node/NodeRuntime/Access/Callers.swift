@@ -19,13 +19,28 @@ struct Caller {
     var who: Principal { known.who }
 }
 
+/// A token as it was sent, and whose it is.
+private final class GoodToken {
+    let field: Sealed
+    let known: KnownPrincipal
+
+    init(_ field: ArraySlice<UInt8>, _ known: KnownPrincipal) {
+        (self.field, self.known) = (Sealed(Array(field)), known)
+    }
+}
+
 /// Everybody who has a request under way, by the slot of his connection.
 final class Callers {
     private var bySlot: [(generation: UInt32, caller: Caller)?] = []
-    /// The last good token that came in each slot, as it was sent.
-    private var tokens: [(field: Sealed, known: KnownPrincipal)?] = []
+    /// The last good token that came in each slot.
+    private var tokens: [GoodToken?] = []
+    /// The same by whose they are, since rights changed last. A client has many connections, and one copy
+    /// for all of them stays in the processor's cache.
+    private var shared: [Principal: GoodToken] = [:]
     /// Up to which change of users and rights they were looked at.
-    var version: UInt64 = 0
+    var version: UInt64 = 0 {
+        didSet { if version != oldValue { shared = [:] } }
+    }
     /// When the first token ends by which one of them was recognised.
     var nextEnd = Instant.never
     var passwords = KnownPasswords()
@@ -49,6 +64,11 @@ final class Callers {
         }
     }
 
+    /// Who has a request under way on a connection.
+    func known(on connection: ConnectionID) -> KnownPrincipal? {
+        has(connection) ? bySlot[Int(connection.slot)]?.caller.known : nil
+    }
+
     private func has(_ connection: ConnectionID) -> Bool {
         connection.slot < bySlot.count && bySlot[Int(connection.slot)]?.generation == connection.generation
     }
@@ -59,10 +79,14 @@ final class Callers {
         self[connection]?.needs = [Need(.acquire, .leases, lease)]
     }
 
-    /// The caller on a connection was recognised by a token in this `Authorization`.
-    func remember(_ field: ArraySlice<UInt8>, on connection: ConnectionID) {
+    /// Somebody was recognised by a token in this `Authorization`.
+    func remember(_ field: ArraySlice<UInt8>, of known: KnownPrincipal, on connection: ConnectionID) {
+        let isShared = shared[known.who].map {
+            $0.known.version == known.version && Secret.isSame(field, $0.field.bytes)
+        }
+        if isShared != true { shared[known.who] = GoodToken(field, known) }
         while tokens.count <= connection.slot { tokens.append(nil) }
-        tokens[Int(connection.slot)] = self[connection].map { (Sealed(Array(field)), $0.known) }
+        tokens[Int(connection.slot)] = shared[known.who]
     }
 
     /// Who it was that sent the same `Authorization` last. A proxy sends those of many over one connection,

@@ -93,7 +93,7 @@ extension NodeLoop {
         }
         admit(known, needs, asking.request, on: connection)
         if who.token != nil, let field = asking.request.field("authorization") {
-            callers.remember(field, on: connection)
+            callers.remember(field, of: known, on: connection)
         }
         return true
     }
@@ -267,7 +267,7 @@ extension NodeLoop {
 extension NodeLoop {
     /// Says whom a write is from: whoever asks on a connection, if rights count for him, or this node itself.
     func sign(_ write: inout Write, on connection: ConnectionID?) {
-        if let connection, let known = callers[connection]?.known {
+        if let connection, let known = callers.known(on: connection) {
             write.principal = known.text
             write.operation = write.operation.claimed(by: known.who)
         } else if connection == nil, node.replica.keyspace.agreedLevel >= .users {
@@ -279,32 +279,28 @@ extension NodeLoop {
     func render(
         _ plan: ReadPlan, on connection: ConnectionID, _ context: AnswerContext, isFinal: Bool = false
     ) -> ReadAnswer {
-        guard let caller = callers[connection] else {
-            return api.render(
-                read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
+        // In its place: to ask this object for the state copies it.
+        func render(from node: inout Node) -> ReadAnswer {
+            api.render(read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
         }
+        guard let known = callers.known(on: connection) else { return render(from: &node) }
         // Most are answered before any right has changed.
-        if !isCurrent(caller.known), let refusal = refusal(of: caller) {
+        if !isCurrent(known), let refusal = callers[connection].flatMap(refusal(of:)) {
             return .answer(api.problem(NativeAPI.problem(refusal), traits: plan.traits, context: context))
         }
         switch plan.target {
         // The right to the key is all that there is to look at.
-        case .key, .history:
-            return api.render(
-                read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
+        case .key, .history: return render(from: &node)
         default:
-            return api.render(read: plan, keyspace: state(for: caller), context: context, isFinal: isFinal)
+            return api.render(read: plan, keyspace: state(on: connection), context: context, isFinal: isFinal)
         }
-    }
-
-    /// The state as somebody may see it.
-    private func state(for caller: Caller) -> Keyspace {
-        node.replica.keyspace.seen(by: caller.who, with: caller.needs.first?.right == .watch ? .watch : .read)
     }
 
     /// The state as whoever asks on a connection may see it.
     func state(on connection: ConnectionID) -> Keyspace {
-        callers[connection].map { state(for: $0) } ?? node.replica.keyspace
+        guard let caller = callers[connection] else { return node.replica.keyspace }
+        let right: Right = caller.needs.first?.right == .watch ? .watch : .read
+        return node.replica.keyspace.seen(by: caller.who, with: right)
     }
 
     /// Leaves out of a stream what its reader may not see.

@@ -149,7 +149,7 @@ extension NodeLoop {
     }
 
     /// Whether a backup could go on at once.
-    var hasReadyDownload: Bool { downloads.contains { wantsPiece($0.key, $0.value) } }
+    var hasReadyDownload: Bool { !downloads.isEmpty && downloads.contains { wantsPiece($0.key, $0.value) } }
 
     private func wantsPiece(_ connection: ConnectionID, _ download: Download) -> Bool {
         download.rest != nil && !download.isReading

@@ -185,6 +185,7 @@ final class Datagrams {
         for (peer, content) in links.takePayloads() { send(content, for: .links, to: peer) }
         for (peer, content) in events.takePayloads() { send(content, for: .events, to: peer) }
         while let datagram = held.next(at: now) { transmit(datagram) }
+        guard !outgoing.isEmpty else { return }
         for datagram in outgoing {
             guard faults?.table.isEmpty == false else {
                 transmit(datagram)

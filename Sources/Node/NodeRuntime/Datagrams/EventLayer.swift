@@ -63,7 +63,7 @@ final class EventLayer: FollowedLog {
     }
 
     func takePayloads() -> [(peer: NodeID, content: [UInt8])] {
-        defer { payloads.removeAll(keepingCapacity: true) }
+        defer { payloads = [] }
         return payloads
     }
 

@@ -96,7 +96,15 @@ final class LinkLayer {
 
     /// When ``wake(at:)`` is to be called.
     var deadline: Instant {
-        links.values.reduce(min(broadcast.deadline, cuts.deadline)) { min($0, $1.deadline) }
+        // In their places: to iterate would copy each link.
+        func deadline(of link: inout Link) -> Instant { link.deadline }
+        var earliest = min(broadcast.deadline, cuts.deadline)
+        var place = links.startIndex
+        while place != links.endIndex {
+            earliest = min(earliest, deadline(of: &links.values[place]))
+            links.formIndex(after: &place)
+        }
+        return earliest
     }
 
     /// Takes the content of a datagram.
@@ -209,6 +217,7 @@ final class LinkLayer {
     /// Makes the datagrams of this turn.
     func flush(at now: Instant) {
         if !untold.isEmpty { tellOfCuts(at: now) }
+        guard !touched.isEmpty else { return }
         for peer in touched {
             links[peer]?.flush(at: now, into: &effects)
             carryOut(from: peer, at: now)
@@ -228,7 +237,7 @@ final class LinkLayer {
     }
 
     func takePayloads() -> [(peer: NodeID, content: [UInt8])] {
-        defer { payloads.removeAll(keepingCapacity: true) }
+        defer { payloads = [] }
         return payloads
     }
 

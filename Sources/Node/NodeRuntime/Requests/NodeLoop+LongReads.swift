@@ -85,7 +85,7 @@ extension NodeLoop {
     }
 
     /// Whether a long body could go on at once.
-    var hasReadyBody: Bool { bodies.keys.contains { isReady($0) } }
+    var hasReadyBody: Bool { !bodies.isEmpty && bodies.keys.contains { isReady($0) } }
 
     private func isReady(_ connection: ConnectionID) -> Bool {
         let unsent = server.outputCount(of: connection)

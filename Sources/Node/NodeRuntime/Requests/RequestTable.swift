@@ -4,30 +4,30 @@ import HTTPServer
 import Primitives
 import Store
 
-/// A request that waits for the replica.
+/// A request that waits for the replica. Large cases are boxed, so that all are moved cheaply.
 enum PendingRequest {
     /// A write of one command.
-    case write(ConnectionID, WritePlan)
+    indirect case write(ConnectionID, WritePlan)
     /// An import; its commands are committed one after the other.
-    case importing(Importing)
+    indirect case importing(Importing)
     /// A read that waits until it may be answered.
     case read(ConnectionID, ReadPlan, since: Instant)
     /// A question about the node that must be current.
-    case local(ConnectionID, LocalPlan)
+    indirect case local(ConnectionID, LocalPlan)
     /// A message to somebody whom this node does not know yet.
-    case message(ConnectionID, MessagePlan)
+    indirect case message(ConnectionID, MessagePlan)
     /// Many messages, of which one is to somebody whom this node does not know yet.
-    case messages(ConnectionID, [MessagePlan], RequestTraits)
+    indirect case messages(ConnectionID, [MessagePlan], RequestTraits)
     /// Entries of the log are being read from disk.
-    case log(ConnectionID, LocalPlan)
+    indirect case log(ConnectionID, LocalPlan)
     /// What is held for a connection is being renewed.
     case renewal(ConnectionID, since: Instant)
     /// Logged messages are being taken out of an inbox.
-    case taking(Taking)
+    indirect case taking(Taking)
     /// A request of which it is not known yet whether its sender may have it.
-    case asking(ConnectionID, Asking)
+    indirect case asking(ConnectionID, Asking)
     /// A write for which a password is being hashed.
-    case secret(ConnectionID, SecretPlan)
+    indirect case secret(ConnectionID, SecretPlan)
     /// A command that nobody waits for.
     case unattended
 

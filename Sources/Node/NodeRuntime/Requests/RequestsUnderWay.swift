@@ -5,7 +5,7 @@ import Primitives
 import Store
 
 /// A request that was understood and has no answer yet.
-struct RequestUnderWay {
+final class RequestUnderWay {
     let asked: AuditedRequest
     let visitor: Visitor
     let began: Instant
@@ -15,6 +15,10 @@ struct RequestUnderWay {
     var id: RequestID?
     /// Whether its answer has begun, or its client is gone.
     fileprivate(set) var hasEnded = false
+
+    init(asked: AuditedRequest, visitor: Visitor, began: Instant) {
+        (self.asked, self.visitor, self.began) = (asked, visitor, began)
+    }
 }
 
 /// The request under way on each connection, by slot: this is looked at twice for every request.
@@ -39,20 +43,15 @@ struct RequestsUnderWay {
     }
 
     /// Notes who sent a request.
-    mutating func note(_ who: Principal, on connection: ConnectionID) {
-        if Int(connection.slot) < bySlot.count { bySlot[Int(connection.slot)]?.who = who }
-    }
+    func note(_ who: Principal, on connection: ConnectionID) { last(on: connection)?.who = who }
 
     /// Notes what a write is called.
-    mutating func note(_ id: RequestID, on connection: ConnectionID) {
-        if Int(connection.slot) < bySlot.count { bySlot[Int(connection.slot)]?.id = id }
-    }
+    func note(_ id: RequestID, on connection: ConnectionID) { last(on: connection)?.id = id }
 
     /// Its answer has begun, or its client is gone.
-    mutating func end(_ connection: ConnectionID) -> RequestUnderWay? {
-        let slot = Int(connection.slot)
-        guard slot < bySlot.count, bySlot[slot]?.hasEnded == false else { return nil }
-        bySlot[slot]?.hasEnded = true
-        return bySlot[slot]
+    func end(_ connection: ConnectionID) -> RequestUnderWay? {
+        let request = self[connection]
+        request?.hasEnded = true
+        return request
     }
 }

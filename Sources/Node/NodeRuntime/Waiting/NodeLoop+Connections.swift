@@ -12,8 +12,10 @@ extension NodeLoop {
     /// When one of them must be seen to.
     var connectionDeadline: Instant {
         if hasReadyBody || hasReadyDownload { return .zero }
+        // In their place: to ask this object for them copies them.
+        func deadline(of watches: inout WatchTable) -> Instant { watches.deadline }
         // Watches rest while history is behind, and the replica has a deadline for that.
-        let watching = node.replica.keyspace.isHistoryComplete ? watches.deadline : .never
+        let watching = node.replica.keyspace.isHistoryComplete ? deadline(of: &watches) : .never
         return min(waiters.deadline, nextHold, watching, streams.deadline, callers.nextEnd)
     }
 

@@ -29,9 +29,11 @@ extension NodeLoop {
             outbox.isStirred = false
             waiters.isStirred = true
         }
-        for (waiter, isOver) in waiters.due(in: node.replica.keyspace, at: now) {
-            settle(waiter, isOver: isOver)
+        // In its place: to ask this object for the state copies it.
+        func due(at node: inout Node) -> [(Waiter, isOver: Bool)] {
+            waiters.due(in: node.replica.keyspace, at: now)
         }
+        for (waiter, isOver) in due(at: &node) { settle(waiter, isOver: isOver) }
         for row in waiters.takePostponed(at: now) { tryAgain(at: row) }
     }
 
