@@ -82,6 +82,8 @@ struct HeadParser: Sendable {
             authority = host.lowerBound - fieldsStart..<host.upperBound - fieldsStart
         }
         let path = path.isEmpty ? [UInt8(ascii: "/")] : copy(path)
+        // They go with the request, while they are in the processor's cache, not when it is answered.
+        defer { lines = [] }
         return Request(
             method: method, path: path, query: copy(query), minorVersion: minorVersion,
             keepsAlive: keepsAlive,

@@ -131,8 +131,8 @@ public enum Outcome: Sendable, Equatable {
     /// What a command that is not about keys and values did. It stands apart, since it is more than all
     /// others hold.
     indirect case coordinated(CoordinationOutcome)
-    /// Nothing was changed.
-    case refused(Refusal)
+    /// Nothing was changed. It stands apart for the same reason.
+    indirect case refused(Refusal)
 }
 
 /// Why a command changed nothing.

@@ -6,8 +6,8 @@ public import Primitives
 //   and the like, 11 participants, 12 groups, 13 jobs, 50 history, 51 level, 52 members, 53 users), then its
 //   own form
 
-/// What a command does to the state besides keys and values.
-public enum CoordinationCommand: Sendable, Equatable {
+/// What a command does to the state besides keys and values. It stands apart, or each put would be as large.
+public indirect enum CoordinationCommand: Sendable, Equatable {
     /// What the leader says about timers.
     case timers(TimerCommand)
     /// What is done with leases.

@@ -111,11 +111,11 @@ public struct WritePlan: Sendable {
         case lease
         case compaction
         case request([UInt8])
-        case act(ActionForm)
+        indirect case act(ActionForm)
         case seat(SeatName)
         case announcement
-        case task(TaskForm)
-        case job(JobForm)
+        indirect case task(TaskForm)
+        indirect case job(JobForm)
         case participant
         /// With the names that the client called the recipients by. Apart, so that other writes stay small.
         indirect case message(MessagePlan, [String])

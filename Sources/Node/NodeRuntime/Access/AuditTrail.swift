@@ -38,11 +38,10 @@ final class AuditTrail: FollowedLog {
         }
 
         private mutating func dropOldest() {
-            if let oldest = places[head] {
+            if let oldest = places[head].take() {
                 byteCount -= oldest.request.byteCount
                 dropped = oldest.id.number
             }
-            places[head] = nil
             head = (head + 1) % Self.most
             count -= 1
         }

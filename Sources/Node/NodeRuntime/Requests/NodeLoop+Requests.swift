@@ -180,11 +180,12 @@ extension NodeLoop {
 
     func finishWrite(_ token: UInt64, _ id: RequestID, _ outcome: Outcome) {
         switch requests.remove(token) {
-        case .write(let connection, let plan)
-        where outcome.isCoordination
-            || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.repeats != nil:
-            finishCoordination(plan, id, outcome, on: connection)
         case .write(let connection, let plan):
+            if outcome.isCoordination
+                || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.repeats != nil
+            {
+                return finishCoordination(plan, id, outcome, on: connection)
+            }
             if case .replayed(let first, let original) = outcome {
                 if first.isWaiting { return wait(for: original, plan, on: connection, isRepeat: true) }
                 if var message = plan.message, message.wait != nil, outbox.record(original) != nil {

@@ -4,10 +4,10 @@ import HTTPServer
 import Primitives
 import Store
 
-/// A request that waits for the replica. Large cases are boxed, so that all are moved cheaply.
+/// A request that waits for the replica. Rare and large cases are boxed, so that the others move cheaply.
 enum PendingRequest {
     /// A write of one command.
-    indirect case write(ConnectionID, WritePlan)
+    case write(ConnectionID, WritePlan)
     /// An import; its commands are committed one after the other.
     indirect case importing(Importing)
     /// A read that waits until it may be answered.
