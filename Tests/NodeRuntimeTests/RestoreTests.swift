@@ -76,8 +76,8 @@ import WAL
     }
 
     private func restored() throws -> Found {
-        let restored = try open(configuration, disk: disk, seed: 1, now: .zero).restored
-        return Found(replica: restored.replica, notes: restored.notes)
+        let opened = try open(configuration, disk: disk, seed: 1, now: .zero)
+        return Found(replica: opened.restored.replica, notes: opened.restored.notes)
     }
 
     private func failure() -> String {
@@ -185,9 +185,9 @@ import WAL
     }
 
     @Test func `a folder that is in use is refused`() throws {
-        let running = try open(configuration, disk: disk, seed: 1, now: .zero).restored
+        let running = try open(configuration, disk: disk, seed: 1, now: .zero)
         #expect(failure().contains("in use by another process"))
-        _ = running.folder.path
+        _ = running.restored.folder.path
     }
 
     @Test mutating func `restarts do not put off a checkpoint that is due`() throws {
