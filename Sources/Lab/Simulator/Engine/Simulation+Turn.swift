@@ -172,13 +172,17 @@ extension Simulation {
 extension SimulatedNode {
     /// The node's deadline, without a copy of the node.
     func readDeadline() -> Instant {
-        let entitlement = isAsking ? entitlement : nil
-        return look { min($0.deadline, entitlement?.deadline(of: $0) ?? .never) } ?? .never
+        guard isAsking, let entitlement else { return look { $0.deadline } ?? .never }
+        return look { min($0.deadline, entitlement.deadline(of: $0)) } ?? .never
     }
 
     /// Looks at the node in its place: binding it to a name would copy all of it.
-    func look<Result>(_ body: (inout Node) -> Result) -> Result? {
-        func look(_ core: inout Node?) -> Result? { core == nil ? nil : body(&core!) }
-        return look(&core)
+    func look<Result>(_ body: (inout Node) -> Result) -> Result? { core?.lend(to: body) }
+}
+
+extension Node {
+    /// An optional is only unwrapped in its place for a method that may change it.
+    @inline(never) fileprivate mutating func lend<Result>(to body: (inout Node) -> Result) -> Result {
+        body(&self)
     }
 }

@@ -127,7 +127,8 @@ public final class Chronicler: Observer {
         _ node: NodeGhost, _ chronicle: Chronicle, _ simulation: Simulation
     ) throws(Violation) {
         let simulated = simulation.nodes[node.index]
-        guard let state = NodeState(of: &simulated.core), let raft = simulated.core?.replica.raft else {
+        guard let state = simulated.look({ NodeState(of: $0) }), let raft = simulated.core?.replica.raft
+        else {
             return
         }
         node.isInjured = simulated.isInjured
@@ -150,7 +151,7 @@ extension Chronicler {
         for place in turn.events.indices {
             try take(turn.events[place], turn, node, chronicle, simulation)
         }
-        chronicle.enters(node, NodeState(of: &simulation.nodes[turn.node].core) ?? node.now)
+        chronicle.enters(node, simulation.nodes[turn.node].look { NodeState(of: $0) } ?? node.now)
         for place in turn.effects.indices {
             if case .log(.persist(let persist)) = turn.effects[place] {
                 try chronicle.persists(node, persist)
@@ -198,7 +199,9 @@ extension Chronicler {
     private func isRepeated(_ envelope: Envelope, _ turn: Turn, _ simulation: Simulation) -> Bool {
         let peer = Int(envelope.from.rawValue) - 1
         guard peer >= 0, peer < simulation.nodes.count, peer != turn.node else { return false }
-        let count = Self.duplicates(of: &simulation.nodes[turn.node].core, envelope.from)
+        let count = simulation.nodes[turn.node].look { node in
+            node.linkPlace(envelope.from).map { node.links[$0].duplicates } ?? 0
+        }
         let place = turn.node * simulation.nodes.count + peer
         guard let count, count > duplicates[place] else {
             // The link may be a new one.
@@ -223,10 +226,6 @@ extension Chronicler {
     }
 
     /// In place: a link is too large to be copied for this.
-    private static func duplicates(of node: inout Node?, _ peer: NodeID) -> UInt64? {
-        node?.linkPlace(peer).map { node!.links[$0].duplicates }
-    }
-
     private func take(_ effect: NodeEffect, _ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
         switch effect {
         case .post(let envelope), .answer(_, let envelope, _):

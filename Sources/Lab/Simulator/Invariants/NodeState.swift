@@ -36,34 +36,32 @@ struct NodeState: Sendable {
     /// The state of a node before its first start.
     init() {}
 
-    /// The state of a node now; nil if there is none. In place: a node is far too large to be copied for
-    /// this.
-    init?(of node: inout Node?) {
-        guard node != nil else { return nil }
-        role = node!.replica.raft.role
-        term = node!.replica.raft.term
-        vote = node!.replica.raft.vote
-        abstains = node!.replica.raft.abstains
-        leader = node!.replica.raft.leader
-        commit = node!.replica.raft.commit
-        last = node!.replica.raft.lastPosition
-        first = node!.replica.raft.firstIndex
-        snapshot = node!.replica.raft.snapshot.position.index
-        configurationIndex = node!.replica.raft.configurationIndex
-        isReady = node!.replica.raft.isReady
-        transferTarget = node!.replica.raft.transferTarget
-        isShortOfSpace = node!.replica.isShortOfSpace
-        refusesWrites = node!.replica.refusesWrites
-        checkpoint = node!.replica.checkpoint.position.index
-        applied = node!.replica.keyspace.appliedIndex
-        state.term = node!.replica.keyspace.appliedTerm
-        state.revision = node!.replica.keyspace.revision
-        state.compactRevision = node!.replica.keyspace.compactRevision
-        state.lastTime = node!.replica.keyspace.lastTime
-        state.count = node!.replica.keyspace.count
-        state.historyCount = node!.replica.keyspace.historyCount
-        state.logicalBytes = node!.replica.keyspace.logicalBytes
-        state.historyBytes = node!.replica.keyspace.historyBytes
+    /// The state of a node now. Inlined, it would copy the node for each of the numbers.
+    @inline(never) init(of node: Node) {
+        role = node.replica.raft.role
+        term = node.replica.raft.term
+        vote = node.replica.raft.vote
+        abstains = node.replica.raft.abstains
+        leader = node.replica.raft.leader
+        commit = node.replica.raft.commit
+        last = node.replica.raft.lastPosition
+        first = node.replica.raft.firstIndex
+        snapshot = node.replica.raft.snapshot.position.index
+        configurationIndex = node.replica.raft.configurationIndex
+        isReady = node.replica.raft.isReady
+        transferTarget = node.replica.raft.transferTarget
+        isShortOfSpace = node.replica.isShortOfSpace
+        refusesWrites = node.replica.refusesWrites
+        checkpoint = node.replica.checkpoint.position.index
+        applied = node.replica.keyspace.appliedIndex
+        state.term = node.replica.keyspace.appliedTerm
+        state.revision = node.replica.keyspace.revision
+        state.compactRevision = node.replica.keyspace.compactRevision
+        state.lastTime = node.replica.keyspace.lastTime
+        state.count = node.replica.keyspace.count
+        state.historyCount = node.replica.keyspace.historyCount
+        state.logicalBytes = node.replica.keyspace.logicalBytes
+        state.historyBytes = node.replica.keyspace.historyBytes
     }
 }
 
