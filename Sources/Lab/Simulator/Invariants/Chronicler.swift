@@ -225,7 +225,6 @@ extension Chronicler {
         return true
     }
 
-    /// In place: a link is too large to be copied for this.
     private func take(_ effect: NodeEffect, _ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
         switch effect {
         case .post(let envelope), .answer(_, let envelope, _):
