@@ -24,10 +24,6 @@ let lone: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
 
-/// Settings of tests. Nothing imports them, and a job of its own for each module would expand all macros again.
-let testing: [SwiftSetting] =
-    common + cold + [.unsafeFlags(["-no-emit-module-separately"], .when(configuration: .debug))]
-
 let log = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
@@ -54,7 +50,7 @@ func tests(
 ) -> Target {
     .testTarget(
         name: "\(tested)Tests", dependencies: [.byName(name: tested)] + others, exclude: exclude,
-        swiftSettings: testing)
+        swiftSettings: common + cold)
 }
 
 func lastName(of path: String) -> String { String(path.split(separator: "/").last ?? "") }
@@ -211,6 +207,6 @@ let package = Package(
                 "Histories", "NodeCore", "NodeRuntime", "Replication", "Wire", "WAL", "Store", "Consensus",
                 "Primitives",
             ], exclude: ["RecordedLog.txt"]),
-        .testTarget(name: "TidyTests", swiftSettings: testing),
+        .testTarget(name: "TidyTests", swiftSettings: common + cold),
     ]
 )
