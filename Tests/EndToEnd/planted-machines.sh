@@ -15,6 +15,7 @@ declare -A finder=(
     [ignoresAdvertised]='by_script peers'
     [endsMovingBatch]='by_suite TransportTests'
     [batchesIgnoreLine]='by_suite PeerLinkTests'
+    [heedsLateHandOver]='by_suite LateHandOverTests'
     [renewsForVanished]='by_script vanished'
     [grantsToVanished]='by_script vanished'
     [peersHaveNoPlaces]='by_script crowded'

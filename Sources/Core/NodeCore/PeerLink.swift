@@ -152,6 +152,7 @@ public struct PeerLink: Sendable {
     /// that up, and would lose its office for nothing; or it repeats it with each heartbeat.
     func isOutdated(_ message: PeerMessage, of batch: UInt64) -> Bool {
         message.handsOver && seen.lateness(of: batch) > limits.handOverLateness
+            && !isPlanted(.heedsLateHandOver)
     }
 
     mutating func hold(_ request: Held) { held.append(request) }

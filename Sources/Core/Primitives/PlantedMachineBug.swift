@@ -26,6 +26,8 @@ public enum PlantedMachineBug: String, Sendable {
     case endsMovingBatch
     /// Batches are as large on a thin line as on any.
     case batchesIgnoreLine
+    /// A hand-over counts however late it comes.
+    case heedsLateHandOver
 
     // MARK: Clients that vanish
 
