@@ -9,7 +9,7 @@ bearer() { echo "Authorization: Bearer $1"; }
 
 start_all --enable-faults
 wait_ready
-can_begin() { [ "$(get "$(url 1)/cluster" | jq .level)" = 2 ]; }
+can_begin() { [ "$(get "$(url 1)/cluster" | jq .level)" -ge 2 ]; }
 check "the nodes agree that there can be users" within 15 can_begin
 a=$(url 1) b=$(url 2) c=$(url 3)
 

@@ -6,7 +6,7 @@
 level() { get "$(url "$1")/cluster" | jq .level; }
 have() { local i; for i in $NODES; do [ "$(level "$i")" = "$1" ] || return 1; done; }
 formats() { grep -h '^format' "$WORK"/n?/identity | sort -u; }
-level_is_written() { [ "$(formats)" = "format 2" ]; }
+level_is_written() { [ "$(formats)" = "format 3" ]; }
 
 start 1 && start 2 && start 3 --max-level 1
 wait_ready
@@ -20,17 +20,17 @@ same "and no folder is marked" "format 1" "$(formats)"
 end TERM 3
 start 3
 wait_ready
-check "when it reads more, all agree within seconds" within 10 have 2
+check "when it reads more, all agree within seconds" within 10 have 3
 check "and every folder says what it may hold" within 10 level_is_written
 
 end_all
 start_all
 wait_ready
-same "the level outlasts a restart" 2 "$(level 2)"
+same "the level outlasts a restart" 3 "$(level 2)"
 same "and so do the data" 1 "$(get "$(url 3)/kv/a")"
 
 end TERM 1
-sed -i 's/^level 2$/level 9/' "$WORK/n1/identity"
+sed -i 's/^level 3$/level 9/' "$WORK/n1/identity"
 start 1
 wait "${PID[1]}" && STATUS=0 || STATUS=$?
 unset 'PID[1]'

@@ -13,7 +13,7 @@ settled() { ! get "$(url "$1")/members" | jq -e '.items[] | select(.wanted)' >/d
 
 start_all
 wait_ready
-can_change() { [ "$(get "$(url 1)/cluster" | jq .level)" = 2 ]; }
+can_change() { [ "$(get "$(url 1)/cluster" | jq .level)" -ge 2 ]; }
 check "the nodes agree that members can be changed" within 15 can_change
 for i in $(seq 50); do get -X PUT "$(url 1)/kv/before/$i" -d "$i" >/dev/null; done
 

@@ -26,8 +26,10 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let users = FormatLevel(2)
     /// From this one on, leases learn step by step that very many of their keys were deleted.
     public static let sweptLeases = FormatLevel(2)
+    /// From this one on, the state holds the random identity of its history.
+    public static let historyIdentity = FormatLevel(3)
     /// What this build reads.
-    public static let newest = FormatLevel(2)
+    public static let newest = FormatLevel(3)
 
     /// Whether a later level reads more.
     public static func < (a: FormatLevel, b: FormatLevel) -> Bool { a.rawValue < b.rawValue }

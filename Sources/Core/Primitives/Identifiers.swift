@@ -81,6 +81,18 @@ public struct ClusterID: Counter {
     public var description: String { hexadecimal(rawValue, digits: 16) }
 }
 
+/// Identifies one history of a cluster: the log that began with one bootstrap or one restore.
+///
+/// A ``ClusterID`` follows from names, so two unrelated logs can share it. They never share this.
+public struct HistoryID: Counter {
+    /// The number itself.
+    public let rawValue: UInt64
+    /// Makes the identifier with this number.
+    public init(_ rawValue: UInt64) { self.rawValue = rawValue }
+    /// Sixteen hexadecimal digits.
+    public var description: String { hexadecimal(rawValue, digits: 16) }
+}
+
 /// Identifies one client request, so that its outcome can be told and a repeat recognised.
 public struct RequestID: Hashable, Sendable, CustomStringConvertible {
     /// Milliseconds since 1970 in the upper 48 bits, then 16 bits of the node's own.

@@ -27,6 +27,8 @@ public struct Keyspace: Sendable {
     public internal(set) var historyBounds: HistoryBounds
     /// Which forms all members can read, so that they may be used.
     public internal(set) var agreedLevel = FormatLevel.first
+    /// The identity of this history; nil until the cluster has agreed on one.
+    public internal(set) var historyID: HistoryID?
     /// Who is to belong to the cluster.
     public internal(set) var memberList = ClusterMembers()
     /// Who may do what.
