@@ -47,8 +47,8 @@ import Testing
     @Test func `a new history holds the present and nothing of the past`() throws {
         var keyspace = Self.sample()
         let (old, values) = (keyspace.revision, keyspace.text())
-        keyspace.beginNewHistory()
-        #expect(keyspace.revision.rawValue == old.rawValue + Keyspace.revisionsBetweenHistories)
+        keyspace.beginNewHistory(maxLevel: .members)
+        #expect(keyspace.revision.rawValue == old.rawValue + Keyspace.countersBetweenHistories)
         #expect(keyspace.compactRevision == keyspace.revision && keyspace.events.count == 0)
         #expect(keyspace.historyCount == 0 && keyspace.historyBytes == 0 && keyspace.text() == values)
         guard case .failure(.compacted) = keyspace.row(Array("a".utf8), at: old) else {
@@ -75,10 +75,14 @@ import Testing
         keyspace.delete("held")
         keyspace.put("new", "1", time: 2500)
         let before = WallTime(milliseconds: 1999)
-        var hasReturned = keyspace.returnKeys(to: before)
-        #expect(hasReturned && keyspace.text() == then && keyspace.lease(ofKey: "held") == "stays")
-        let restored = try keyspace.restored()
-        #expect(restored.digest == keyspace.digest && restored.text() == then)
+        var returned = keyspace
+        var hasReturned = returned.returnKeys(to: before)
+        #expect(hasReturned && returned.text() == then && returned.lease(ofKey: "held") == "stays")
+        let restored = try returned.restored()
+        #expect(restored.digest == returned.digest && restored.text() == then)
+        let original = try keyspace.row(Array("a".utf8), at: keyspace.revision(notAfter: before)).get()
+        #expect(try restored.row(Array("a".utf8), at: nil).get()?.item == original?.item)
+        #expect(restored.revision == keyspace.revision)
 
         keyspace.lease(.revoke(id: "ends"))
         hasReturned = keyspace.returnKeys(to: before)

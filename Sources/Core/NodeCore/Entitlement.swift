@@ -27,6 +27,8 @@ public struct Entitlement: Sendable {
     /// What is to be written down next.
     private var draft: Standing?
     private var writesAt = Instant.zero
+    /// The node's count of membership changes when its peers were last added to those that are asked.
+    private var followedChanges: UInt64 = 0
 
     private let own: NodeID
     private let newDisk: UInt64
@@ -110,6 +112,13 @@ public struct Entitlement: Sendable {
     ) -> News? {
         // Who was removed has no vote to ask for.
         if node.isRemoved { (founding, recalling, draft) = (nil, nil, nil) }
+        if followedChanges != node.memberChanges {
+            followedChanges = node.memberChanges
+            for link in node.links {
+                founding?.add(link.id)
+                recalling?.add(link.id)
+            }
+        }
         if let recalling {
             if node.replica.raft.abstains, recalling.isSatisfied(at: now) {
                 node.entitle(at: now, wall: wall)

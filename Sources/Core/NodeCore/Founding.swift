@@ -54,6 +54,14 @@ public struct Founding: Sendable {
         return founding
     }
 
+    /// Asks a peer that was not among the first members: those may all have left.
+    mutating func add(_ peer: NodeID) {
+        guard !peers.contains(where: { $0.id == peer }) else { return }
+        peers.append(Peer(id: peer))
+        peers.sort { $0.id < $1.id }
+        inquiry.add(peer)
+    }
+
     /// When somebody is to be asked.
     public var deadline: Instant { isReplaced ? .never : inquiry.deadline }
 

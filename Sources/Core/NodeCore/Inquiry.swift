@@ -15,6 +15,9 @@ struct Inquiry: Sendable {
     /// Each of them is asked at once.
     init(of members: [NodeID]) { due = members.sorted().map { ($0, .zero) } }
 
+    /// Adds a member, which is asked at once.
+    mutating func add(_ member: NodeID) { due.append((member, .zero)) }
+
     /// When somebody is to be asked.
     var deadline: Instant { due.map(\.at).min() ?? .never }
 

@@ -189,6 +189,7 @@ extension Node {
                     messages: [])
                 pending.append(.answer(request.id, envelope, wantsJSON: request.wantsJSON))
             }
+            clearForeignHistory(of: links[place].id)
             links.remove(at: place)
             persistFor.remove(at: place)
         }

@@ -1,8 +1,8 @@
 import Consensus
 public import Primitives
-import Replication
+public import Replication
 import Store
-import Wire
+public import Wire
 
 extension Node {
     /// Tells the peers what the turn has for them: in the answers to what they asked, else in requests.
@@ -19,13 +19,19 @@ extension Node {
         }
     }
 
-    /// Changes nothing, but the whole node would be copied for one that can't.
-    private mutating func envelope(
+    /// Returns a batch for a peer. Mutating only because a nonmutating call would copy the whole node.
+    public mutating func envelope(
         _ messages: [PeerMessage], _ batch: UInt64, to peer: NodeID
     ) -> Envelope {
         var envelope = Envelope(
             cluster: cluster, from: own, to: peer, incarnation: incarnation, batch: batch, messages: messages)
         envelope.level = replica.keyspace.agreedLevel
+        envelope.history = replica.keyspace.history
+        if envelope.history.id == nil, let unapplied = replica.unappliedIdentity() {
+            // The entry was proposed after the level was committed, so every member can read this.
+            envelope.level = max(envelope.level, .historyIdentity)
+            envelope.unappliedHistoryID = unapplied
+        }
         return envelope
     }
 
@@ -46,7 +52,7 @@ extension Node {
 
     mutating func take(_ envelope: Envelope, link place: Int, _ now: Instant, _ wall: WallTime) {
         guard envelope.cluster == cluster || isPlanted(.heedsOtherClusters), envelope.to == own,
-            envelope.from == links[place].id,
+            envelope.from == links[place].id, acceptsHistory(of: envelope),
             links[place].note(envelope, at: now)
         else { return }
         for message in envelope.messages where !links[place].isOutdated(message, of: envelope.batch) {

@@ -39,6 +39,9 @@ public struct Node: Sendable {
     /// anything from then on, whatever it finds out about its vote.
     public internal(set) var isRemoved = false
 
+    /// The peers that have another history.
+    public internal(set) var historyGuard = HistoryGuard()
+
     /// What a node does that has lost its disk.
     var rejoining: Rejoining?
 
@@ -60,6 +63,7 @@ public struct Node: Sendable {
         self.cluster = cluster
         self.incarnation = incarnation
         self.replica = replica
+        self.replica.entropy = incarnation
         own = replica.raft.id
         links = peers.sorted().map { PeerLink($0) }
         persistFor = [UInt64](repeating: 0, count: peers.count)
@@ -92,6 +96,7 @@ public struct Node: Sendable {
         case .peerAnswered(let peer, let batch, let envelope):
             guard let place = linkPlace(peer) else { return }
             links[place].answered(batch, at: now)
+            clearForeignHistory(of: peer)
             if let envelope { take(envelope, link: place, now, wall) }
         case .peerFailed(let peer, let batch, let reached):
             guard let place = linkPlace(peer) else { return }

@@ -27,6 +27,13 @@ struct Recalling: Sendable {
         begun = now
     }
 
+    /// Asks a peer that the data directory did not know.
+    mutating func add(_ peer: NodeID) {
+        guard !peers.contains(where: { $0.id == peer }) else { return }
+        peers.append((peer, .asked))
+        inquiry.add(peer)
+    }
+
     /// When there is something to ask, or no need to wait any more.
     func deadline(hasVote: Bool) -> Instant { min(inquiry.deadline, hasVote ? end : patience) }
 

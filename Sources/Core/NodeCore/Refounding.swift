@@ -6,15 +6,17 @@ import Primitives
 public import Store
 public import WAL
 
-/// Puts a state into an empty data folder, whose node was never part of anything before.
+/// Puts a state into an empty data folder.
 ///
 /// - Parameters:
 ///   - position: the last entry of the log that the state holds.
 ///   - members: who belonged to the cluster then.
 ///   - disk number: what tells this folder from any other; random.
+///   - hasVote: false if the node may have promised something before: it then rejoins as after a lost disk.
 public func refound<D: Disk>(
     _ settings: RestoreSettings, with keyspace: Keyspace, at position: LogPosition, members: Configuration,
-    diskNumber: UInt64, salt: UInt32, on disk: D, written: (Int) -> Void = { _ in }
+    diskNumber: UInt64, salt: UInt32, hasVote: Bool = true, on disk: D,
+    written: (Int) -> Void = { _ in }
 ) throws(RestoreError) {
     do {
         var folder = try DataFolder(disk: disk, path: settings.dataDirectory)
@@ -48,6 +50,7 @@ public func refound<D: Disk>(
         var log = try WriteAheadLog(
             disk: disk, directory: folder.logDirectory, identity: identity, limits: settings.logLimits)
         try log.reset(to: position, hardState: HardState(term: position.term, commit: position.index))
+        guard hasVote else { return }
         standing.hasVote = true
         try standing.write(to: folder.path, on: disk)
     } catch let error as RestoreError {

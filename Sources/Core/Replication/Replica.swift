@@ -111,6 +111,9 @@ public struct Replica: Sendable {
     /// When a timer is to be seen to.
     var nextTimer = Instant.never
     var room = Room()
+    var historyProposal = HistoryProposal()
+    /// A random number of this process, from which a history without an identity gets one.
+    public var entropy: UInt64 = 0
 
     /// A proposal of this turn, and who wants it.
     struct QueuedProposal: Sendable {
@@ -158,6 +161,7 @@ public struct Replica: Sendable {
     public var deadline: Instant {
         if keyspace.appliedIndex < raft.commit { return .zero }
         var deadline = min(raft.deadline, nextSweep, nextTimer, room.freeAt)
+        if keyspace.history.id == nil { deadline = min(deadline, identityDeadline) }
         if !keyspace.isHistoryComplete { deadline = min(deadline, nextHistory) }
         if canSubmit && !writes.waiting.isEmpty { deadline = min(deadline, writes.retryAt) }
         if raft.leader != nil { deadline = min(deadline, reads.nextQuestion(limit: limits.readRounds)) }
@@ -239,6 +243,7 @@ public struct Replica: Sendable {
         submitWaiting(at: now, into: &effects)
         driveTimers(at: now, wall: wall)
         driveFreeing(at: now, wall: wall)
+        if keyspace.history.id == nil { identifyHistory(at: now, wall: wall) }
         propose(at: now, into: &effects)
         forward(into: &effects)
         startReadRound(at: now, into: &effects)

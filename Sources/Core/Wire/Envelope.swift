@@ -23,6 +23,10 @@ public struct Envelope: Sendable, Equatable {
     public var clock: HybridTime?
     /// What the sender's cluster has agreed on: nodes that can't read it refuse the batch.
     public var level = FormatLevel.first
+    /// The history of the sender's state; sent from level 3 on.
+    public var history = HistoryStamp()
+    /// The identity in the sender's log, if it leads or campaigns and has not applied that yet.
+    public var unappliedHistoryID: HistoryID?
     /// What it has to say, in this order.
     public var messages: [PeerMessage]
 
@@ -78,7 +82,7 @@ extension Envelope {
 
     /// The binary form.
     public func encode() -> [UInt8] {
-        var size = 64
+        var size = 96
         for message in messages { size += message.encodedSizeHint }
         var writer = ByteWriter(capacity: size)
         writer.fixed(Self.magic)
@@ -91,6 +95,10 @@ extension Envelope {
         writer.varint(batch)
         writer.byte(clock == nil ? 0 : 1)
         clock?.encode(into: &writer)
+        if level >= .historyIdentity {
+            history.encode(into: &writer)
+            writer.varint(unappliedHistoryID?.rawValue ?? 0)
+        }
         writer.varint(UInt64(messages.count))
         for message in messages { message.encode(into: &writer) }
         writer.fixed(CRC32C.checksum(writer.bytes))
@@ -121,6 +129,11 @@ extension Envelope {
             case 0: clock = nil
             case 1: clock = try HybridTime(from: &reader)
             default: throw .malformed
+            }
+            if level >= .historyIdentity {
+                history = try HistoryStamp(reading: &reader)
+                let unapplied = try reader.varint()
+                unappliedHistoryID = unapplied == 0 ? nil : HistoryID(unapplied)
             }
             let count = try reader.count()
             messages = []

@@ -170,10 +170,12 @@ struct CheckpointContents: Sendable {
         guard let bounds = keyspace.coordination.only(.historyBounds, or: keyspace.historyBounds),
             let level = keyspace.coordination.only(.agreedLevel, or: keyspace.agreedLevel),
             let members = keyspace.coordination.only(.members, or: keyspace.memberList),
+            let stamp = keyspace.coordination.only(.history, or: keyspace.history),
             let access = Access(keyspace.coordination)
         else { return nil }
         keyspace.historyBounds = bounds
         keyspace.memberList = members
+        keyspace.history = stamp
         keyspace.access = access
         keyspace.agreedLevel = level
         guard keyspace.recountQuotas() else { return nil }

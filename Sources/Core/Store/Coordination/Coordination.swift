@@ -109,6 +109,8 @@ public enum RowKind: UInt8, Sendable {
     case useLimits = 57
     /// How much may be stored under a prefix, by that.
     case quota = 58
+    /// Which history the state belongs to; one row.
+    case history = 59
     /// What came of a request with an idempotency key, by principal and key.
     case outcome = 40
     /// A request that was cancelled before it came, by its id.

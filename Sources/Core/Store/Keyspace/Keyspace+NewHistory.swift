@@ -1,27 +1,32 @@
 public import Primitives
 
 extension Keyspace {
-    /// By how much the revision goes on when a new cluster begins with an old state: more than the old one
-    /// can have gone on since the backup.
-    public static let revisionsBetweenHistories: UInt64 = 1_000_000_000
+    /// The least gap between a backup's counters and those of its restore when no clock can be used.
+    public static let countersBetweenHistories: UInt64 = 1_000_000_000
 
-    /// Makes all keys what they were at a time, in one more revision. All else has no past and stays as it
-    /// is; a key that was to end with a lease which is gone does not come back.
+    /// Returns all keys to their versions at a time, and drops the history. Other resources have no history
+    /// and stay as they are; a key whose lease is gone does not come back.
     ///
-    /// False if the history does not reach back so far: then nothing has changed.
+    /// Returns false, and changes nothing, if the history does not reach back so far.
     public mutating func returnKeys(to time: WallTime) -> Bool {
         guard let past = revision(notAfter: time),
             case .success(let page) = differences(in: .all, from: past, to: revision)
         else { return false }
-        guard !page.items.isEmpty else { return true }
+        let last = revision
         revision = revision.next
+        var returned: [Row] = []
         for difference in page.items {
             if let old = difference.old, old.lease.map({ lease($0) != nil }) ?? true {
                 write(old)
+                returned.append(old)
             } else if difference.new != nil {
                 unsafe difference.key.withUnsafeBytes { _ = unsafe erase($0) }
             }
         }
+        // The old cluster has used the next revision for another write, so keys get their old ones back.
+        revision = last
+        dropHistory()
+        for row in returned { unsafe current.insert(row.record) }
         return true
     }
 
@@ -40,17 +45,40 @@ extension Keyspace {
         }
     }
 
-    /// Begins a history of its own, as the state of a new cluster. Nothing of the old one can be read any
-    /// more, so whoever goes on from a revision that it knows is told at once that this was compacted,
-    /// instead of taking changes of another history for what comes next.
-    public mutating func beginNewHistory() {
+    /// Makes this the first state of a restored cluster. The old history is dropped, so a client that
+    /// resumes from one of its revisions is told that this was compacted.
+    ///
+    /// - Parameter maxLevel: the highest level that the new cluster may use. Without identities, counters
+    ///   can only move by a fixed gap.
+    public mutating func beginNewHistory(maxLevel: FormatLevel = .newest) {
+        dropHistory()
+        if !isPlanted(.newClusterKeepsMembers) { forgetMembers() }
+        guard max(maxLevel, agreedLevel) >= .historyIdentity else {
+            return advanceCounters { $0 + Self.countersBetweenHistories }
+        }
+        _ = agree(on: .historyIdentity)
+        setHistory(HistoryStamp(origin: max(1, digest)))
+    }
+
+    mutating func setHistory(_ stamp: HistoryStamp) {
+        coordination.set(RowKey(.history), stamp)
+        history = stamp
+    }
+
+    /// Moves the revision, and the counter behind all tokens, ids and receipts.
+    mutating func advanceCounters(to next: (UInt64) -> UInt64) {
+        dropHistory()
+        revision = Revision(next(revision.rawValue))
+        compactRevision = revision
+        coordination.lastNumber = next(coordination.lastNumber)
+    }
+
+    private mutating func dropHistory() {
         completeHistory()
         while let oldest = events.first {
             free(oldest)
             events.removeFirst()
         }
-        revision = Revision(revision.rawValue + Self.revisionsBetweenHistories)
         compactRevision = revision
-        if !isPlanted(.newClusterKeepsMembers) { forgetMembers() }
     }
 }

@@ -27,8 +27,10 @@ public struct Keyspace: Sendable {
     public internal(set) var historyBounds: HistoryBounds
     /// Which forms all members can read, so that they may be used.
     public internal(set) var agreedLevel = FormatLevel.first
+    /// Which history this state belongs to.
+    public internal(set) var history = HistoryStamp()
     /// The identity of this history; nil until the cluster has agreed on one.
-    public internal(set) var historyID: HistoryID?
+    public var historyID: HistoryID? { history.id }
     /// Who is to belong to the cluster.
     public internal(set) var memberList = ClusterMembers()
     /// Who may do what.

@@ -51,7 +51,7 @@ public func restoreBackup(
     } else if let instant {
         try backup.returnKeys(to: instant)
     }
-    backup.keyspace.beginNewHistory()
+    backup.keyspace.beginNewHistory(maxLevel: configuration.highestLevel)
     let settings = RestoreSettings(
         dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: roster.cluster,
         voters: roster.members.map(\.id), options: Raft.Options(id: roster.own))

@@ -1,0 +1,98 @@
+import Consensus
+public import Primitives
+import Replication
+import Store
+public import Wire
+
+/// Records the peers whose log belongs to another history. Raft compares only indexes and terms, so it would
+/// merge two such logs without noticing.
+public struct HistoryGuard: Sendable {
+    /// The members that were last seen with another history.
+    public fileprivate(set) var foreignPeers: [NodeID] = []
+    /// A node of another history that counts this sole voter as a member of its cluster.
+    ///
+    /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
+    public fileprivate(set) var claimant: NodeID?
+}
+
+extension Node {
+    /// Whether this node must not serve clients, because its cluster has another history.
+    public var hasForeignHistory: Bool {
+        if historyGuard.claimant != nil { return true }
+        // With a leader, the foreign messages come from another cluster that has reused an address.
+        guard !historyGuard.foreignPeers.isEmpty, replica.raft.leader == nil else { return false }
+        let voters = replica.raft.configuration.voters
+        return 2 * voters.count(where: historyGuard.foreignPeers.contains) > voters.count
+    }
+
+    /// Whether a batch comes from another history; records the sender if it does.
+    public mutating func rejectsHistory(of envelope: Envelope) -> Bool {
+        envelope.history != replica.keyspace.history
+            && rejects(envelope.history, of: envelope.from, isLeader: envelope.isFromLeader)
+    }
+
+    /// Whether a peer that addresses this node has another history; records the peer if it has.
+    public mutating func rejects(_ stamp: HistoryStamp, of peer: NodeID, isLeader: Bool = false) -> Bool {
+        let isClaim = linkPlace(peer) == nil && replica.raft.configuration.voters == [own]
+        guard isForeign(stamp, isClaim: isClaim), !isPlanted(.acceptsForeignHistory) else { return false }
+        // A restore is deliberate: what is left of the old cluster can't stop it, unless that still works.
+        if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
+        noteForeignHistory(of: peer)
+        return true
+    }
+
+    /// Records that a peer has rejected this node's history.
+    public mutating func noteForeignHistory(of peer: NodeID) {
+        guard linkPlace(peer) != nil, !historyGuard.foreignPeers.contains(peer) else { return }
+        historyGuard.foreignPeers.append(peer)
+    }
+
+    /// Records that a peer has accepted this node's history, or is no member any more.
+    mutating func clearForeignHistory(of peer: NodeID) {
+        if !historyGuard.foreignPeers.isEmpty { historyGuard.foreignPeers.removeAll { $0 == peer } }
+    }
+
+    /// Whether consensus may see a batch. A batch can be unsafe without proving another history: it is then
+    /// dropped, which Raft tolerates.
+    mutating func acceptsHistory(of envelope: Envelope) -> Bool {
+        let stamp = replica.keyspace.history
+        if envelope.history == stamp || isPlanted(.acceptsForeignHistory) { return true }
+        if rejectsHistory(of: envelope) { return false }
+        guard envelope.isFromLeader || envelope.isFromCandidate else { return true }
+        // Every later leader of this history has the entry with the identity.
+        if let id = stamp.id { return envelope.unappliedHistoryID == id }
+        guard stamp.isPendingRestore else { return true }
+        guard envelope.history.origin == stamp.origin else { return false }
+        // The candidate may be left over from an earlier restore of the same backup. A leader has a quorum.
+        return envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex
+    }
+
+    private func isForeign(_ peer: HistoryStamp, isClaim: Bool) -> Bool {
+        let (stamp, applied) = (replica.keyspace.history, replica.keyspace.appliedIndex)
+        // Such a peer sees this node's stamp, and decides.
+        if peer == HistoryStamp() { return false }
+        if peer.origin != stamp.origin { return applied > .zero || stamp.origin != nil }
+        guard let id = peer.id else { return false }
+        if let own = stamp.id { return own != id }
+        return applied >= peer.since || isClaim
+    }
+}
+
+extension Envelope {
+    fileprivate var isFromLeader: Bool {
+        for case .consensus(let message) in messages {
+            switch message.body {
+            case .append, .heartbeat, .installSnapshot, .timeoutNow, .readIndexResponse: return true
+            default: break
+            }
+        }
+        return false
+    }
+
+    fileprivate var isFromCandidate: Bool {
+        for case .consensus(let message) in messages {
+            if case .voteRequest = message.body { return true }
+        }
+        return false
+    }
+}

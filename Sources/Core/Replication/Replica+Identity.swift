@@ -1,0 +1,60 @@
+import Consensus
+public import Primitives
+import Store
+
+/// A leader's progress in giving the history its identity.
+struct HistoryProposal: Sendable {
+    /// The term in which `id` was chosen.
+    var term = Term.zero
+    /// The first identity in the leader's log, which is the one that takes effect.
+    var id: HistoryID?
+    var retryAt = Instant.zero
+}
+
+extension Replica {
+    /// When a leader has to propose an identity; never if there is nothing to propose.
+    var identityDeadline: Instant {
+        keyspace.history.id == nil && raft.role == .leader && keyspace.agreedLevel >= .historyIdentity
+            ? historyProposal.retryAt : .never
+    }
+
+    /// As leader, proposes an identity while the history has none.
+    mutating func identifyHistory(at now: Instant, wall: WallTime) {
+        guard raft.role == .leader else { return }
+        if historyProposal.term != raft.term {
+            historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity())
+        }
+        guard keyspace.agreedLevel >= .historyIdentity else { return }
+        // After a restore it leads every batch: no command may take a number before the counters have moved.
+        let leadsBatch = keyspace.history.isPendingRestore && !proposals.isEmpty
+        guard leadsBatch || now >= historyProposal.retryAt else { return }
+        historyProposal.retryAt = now + limits.timerRetry
+        let id = historyProposal.id ?? HistoryID(max(1, entropy))
+        historyProposal.id = id
+        let action = IdentifyHistory { ($0.id, $0.clock) = (id, wall.milliseconds) }
+        propose(.act(AnyAction(action)), wall: wall, first: true)
+    }
+
+    /// The identity that a leader or candidate has in its log but has not applied yet. Peers that have
+    /// applied it recognise the node by this.
+    public mutating func unappliedIdentity() -> HistoryID? {
+        guard keyspace.history.id == nil, raft.role != .follower else { return nil }
+        let isKnown = raft.role == .leader && historyProposal.term == raft.term
+        return isKnown ? historyProposal.id : firstUnappliedIdentity()
+    }
+
+    private func firstUnappliedIdentity() -> HistoryID? {
+        var index = keyspace.appliedIndex.next
+        while let entry = cache[index] {
+            index = index.next
+            // The length spares decoding large writes.
+            guard entry.kind == .command, entry.payload.count < 128,
+                let command = try? Command(decoding: entry.payload),
+                case .coordinate(.act(let action)) = command.operation,
+                let identify = action.value as? IdentifyHistory
+            else { continue }
+            return identify.id
+        }
+        return nil
+    }
+}
