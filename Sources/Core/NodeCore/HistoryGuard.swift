@@ -13,16 +13,23 @@ public struct HistoryGuard: Sendable {
     ///
     /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
     public fileprivate(set) var claimant: NodeID?
+
+    var isEmpty: Bool { foreignPeers.isEmpty && claimant == nil }
 }
 
 extension Node {
-    /// Whether this node must not serve clients, because its cluster has another history.
-    public var hasForeignHistory: Bool {
-        if historyGuard.claimant != nil { return true }
-        // With a leader, the foreign messages come from another cluster that has reused an address.
-        guard !historyGuard.foreignPeers.isEmpty, replica.raft.leader == nil else { return false }
+    /// Takes the node out of service while its cluster has another history.
+    mutating func checkHistory(at now: Instant, wall: WallTime) {
+        if historyGuard.claimant != nil {
+            return takeOutOfService(.claimedByOtherHistory, at: now, wall: wall)
+        }
+        guard outOfService == nil || outOfService == .foreignHistory else { return }
         let voters = replica.raft.configuration.voters
-        return 2 * voters.count(where: historyGuard.foreignPeers.contains) > voters.count
+        // With a leader, the foreign messages come from another cluster that has reused an address.
+        let isOutvoted =
+            replica.raft.leader == nil
+            && 2 * voters.count(where: historyGuard.foreignPeers.contains) > voters.count
+        outOfService = isOutvoted ? .foreignHistory : nil
     }
 
     /// Whether a batch comes from another history; records the sender if it does.

@@ -120,6 +120,7 @@ public struct Node: Sendable {
     /// Ends a turn: the replica's, and then the batches for the peers are made up.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [NodeEffect]) {
         if rejoining != nil { askForProof(now, wall) }
+        if !historyGuard.isEmpty || outOfService != nil { checkHistory(at: now, wall: wall) }
         noteStall(now, wall)
         if replica.raft.role == .leader, now >= looksAtLineAt { lookAtLine(now, wall) }
         if replica.keyspace.memberList.version > 0 { changeMembers(now, wall) }
