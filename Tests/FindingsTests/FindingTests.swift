@@ -127,6 +127,7 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
             [.nodeDiverged]
         ),
         (members { gone(&$0.peers[0], .none) }, [.nodeSilent]),
+        (members { gone(&$0.peers[0], .foreignHistory) }, [.foreignHistory]),
         (members { gone(&$0.peers[0], .stranger) }, [.wrongNode]),
         (members { gone(&$0.peers[0], .unreachable("refused")) }, [.nodeDown]),
         (

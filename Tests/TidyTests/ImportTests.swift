@@ -123,9 +123,11 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "AuditFile.swift",
         ],
         // Who may ask what is decided on the node's thread, by what another one has read.
-        "Synchronization": ["Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift"],
+        "Synchronization": [
+            "Discovery.swift", "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift",
+        ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
-        "Curl": ["Bucket.swift", "Gate.swift", "RunNode.swift"],
+        "Curl": ["Bucket.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift"],
     ],
     // The environment of the process.
     "Curl": ["Glibc": ["ClientFiles.swift"]],

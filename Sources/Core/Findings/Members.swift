@@ -10,6 +10,8 @@ package struct MemberFigures: Judged {
         case tooOld
         /// Another node answered at its URL, or one of another cluster.
         case stranger
+        /// Its data come from another bootstrap or restore.
+        case foreignHistory
         /// It refused.
         case refused(status: Int)
         /// Nobody took the question, and why.
@@ -20,7 +22,7 @@ package struct MemberFigures: Judged {
         var isThere: Bool {
             switch self {
             case .told, .tooOld, .refused: true
-            case .stranger, .unreachable, .none: false
+            case .stranger, .foreignHistory, .unreachable, .none: false
             }
         }
     }
@@ -52,7 +54,7 @@ package struct MemberFigures: Judged {
         fileprivate var isGone: Bool {
             switch answer {
             case .told, .tooOld, .refused: false
-            case .stranger, .unreachable: true
+            case .stranger, .foreignHistory, .unreachable: true
             case .none: silence.map { $0 >= .seconds(2) } ?? true
             }
         }
@@ -95,6 +97,7 @@ package struct MemberFigures: Judged {
             case .tooOld:
                 "\(peer.name) could not be asked: it runs \(peer.version ?? "an earlier release")"
             case .stranger: "\(peer.name) could not be asked: another node answers at \(peer.url)"
+            case .foreignHistory: "\(peer.name) could not be asked: it has another history"
             case .refused(let status): "\(peer.name) could not be asked: it answered \(status)"
             case .unreachable, .none: "\(peer.name) did not answer: what it knows of itself is missing"
             }
@@ -154,6 +157,15 @@ package struct MemberFigures: Judged {
             Finding(
                 code, .warning, detail, on: [peer.name], since: since, facts + more, effect: effect ?? risk,
                 next: next)
+        }
+        if peer.answer == .foreignHistory {
+            return Finding(
+                .foreignHistory, .critical,
+                "\(peer.name) and \(witness.node) have data of different bootstraps or restores, and exchange "
+                    + "no messages. Stop the node with the wrong data, move its data directory aside, and "
+                    + "start it again with the same command.",
+                on: [peer.name], since: since, facts, effect: risk,
+                next: "parley doctor --endpoints \(peer.url)")
         }
         if peer.answer == .stranger {
             return found(

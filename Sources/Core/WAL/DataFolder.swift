@@ -170,6 +170,17 @@ public struct DataFolder<D: Disk>: ~Copyable {
         }
     }
 
+    /// Turns a directory whose log is empty back into an uninitialised one. It must not be open.
+    public static func disown(_ path: String, on disk: D) throws(DataFolderError) {
+        do throws(DiskError) {
+            // Beside the draft of an identity, the log counts as a leftover.
+            try disk.rename(path + "/identity", to: path + "/identity.tmp")
+            try disk.syncDirectory(path)
+        } catch {
+            throw .disk(error)
+        }
+    }
+
     private var draft: String { path + "/identity.tmp" }
 
     /// Makes the folders; returns what an unfinished attempt left in the log's, or nil if a log there is no

@@ -14,6 +14,8 @@ public struct NodeStatus: Sendable {
     public var id = NodeID.zero
     /// The cluster's identifier.
     public var clusterID = ClusterID.zero
+    /// The identity of the history; nil until the cluster has agreed on one.
+    public var historyID: HistoryID?
     /// Which forms all members can read.
     public var level = FormatLevel.first
     /// The members for which the newest level that this node knows still waits.

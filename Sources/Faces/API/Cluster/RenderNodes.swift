@@ -160,6 +160,7 @@ extension NativeAPI {
     private func writeCluster(_ status: NodeStatus, to json: inout JSONWriter) {
         json.field("name", settings.clusterName)
         json.field("id", status.clusterID.description)
+        if let history = status.historyID { json.field("history", history.description) }
         json.field("level", Int(status.level.rawValue))
         if !status.holdingLevelBack.isEmpty {
             json.name("level_waits_for")

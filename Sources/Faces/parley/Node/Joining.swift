@@ -14,8 +14,9 @@ extension Serve {
     struct Joining: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "Join the cluster of these nodes, if the data folder is empty: the others reach this one at "
-                    + "--advertise, or else where it listens.",
+                "If the data directory is empty, join the cluster of these nodes, or rejoin it as the member "
+                    + "of this name. The others reach this node at its URL in --cluster, else at --advertise, "
+                    + "else where it listens.",
                 valueName: "url,…"))
         var join: String?
 
@@ -36,34 +37,40 @@ extension Serve {
 }
 
 extension Serve.Joining {
-    /// Has the node admitted and fetches what the cluster holds, unless the data folder has all that already.
-    func join(_ configuration: NodeConfiguration, _ environment: Environment, _ log: Logger) throws {
-        let (part, old) = (
-            try environment.value(`as`, "PARLEY_AS"), try environment.value(replace, "PARLEY_REPLACE")
-        )
+    /// The URLs of `--join`; empty if it is not given.
+    func urls(_ environment: Environment) throws(CommandFailure) -> [String] {
         guard let join = try environment.value(join, "PARLEY_JOIN") else {
-            guard part == nil, old == nil else {
-                throw CommandFailure.usage("--as and --replace are for who joins with --join")
-            }
-            return
+            guard try environment.value(`as`, "PARLEY_AS") == nil,
+                try environment.value(replace, "PARLEY_REPLACE") == nil
+            else { throw .usage("--as and --replace need --join") }
+            return []
         }
-        let key = try working { () throws(StartError) in try joiningKey(in: configuration.dataDirectory) }
-        guard let key else {
-            log.info("the data folder belongs to a member already: --join is passed over")
-            return
+        switch Endpoint.list(join) {
+        case .success(let endpoints): return endpoints.map(\.url)
+        case .failure(let error): throw .usage("--join: \(error)")
         }
+    }
+
+    /// Has the node admitted by the nodes at `urls`, and fills its data directory with the cluster's state.
+    func join(
+        through urls: [String], replacing old: String?, _ configuration: NodeConfiguration,
+        _ environment: Environment, _ log: Logger
+    ) throws {
+        let part = try environment.value(`as`, "PARLEY_AS")
         guard !configuration.guessesURL || configuration.advertise != nil,
             let own = configuration.members.first(where: { $0.name == configuration.name })
         else {
             throw CommandFailure.usage(
-                "who joins and listens at every address has to say by --advertise where the others reach it")
+                "a node that joins and listens on all interfaces needs --advertise, the URL for its peers")
         }
+        let key = try working { () throws(StartError) in try joiningKey(in: configuration.dataDirectory) }
         var client = ClusterClient(
-            endpoints: try environment.endpoints(join), timeout: .seconds(60), carrier: CurlTransport())
+            endpoints: try environment.endpoints(urls.joined(separator: ",")), timeout: .seconds(60),
+            carrier: CurlTransport())
         var json = JSONWriter()
         json.beginObject()
         json.field("name", configuration.name)
-        json.field("peer_url", configuration.advertise ?? own.url)
+        json.field("peer_url", configuration.members.count > 1 ? own.url : configuration.advertise ?? own.url)
         json.field("role", (part ?? .voter).rawValue)
         if let old { json.field("replaces", old) }
         json.endObject()
@@ -86,6 +93,8 @@ extension Serve.Joining {
     private func admit(
         _ wish: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
     ) throws(CommandFailure) -> Answer {
+        // An earlier start may have asked with other flags.
+        let key = key + "-" + hexadecimal(fnv1a(wish), digits: 16)
         var (number, waits) = (0, 0)
         while true {
             number += 1

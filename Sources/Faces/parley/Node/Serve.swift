@@ -29,6 +29,9 @@ struct Serve: ParsableCommand {
             One more node for a running cluster:
               parley serve --name n3 --listen 10.0.0.3:7071 --data-dir /data \\
                 --join http://10.0.0.1:7071
+
+            A node keeps its command for life: it also restarts with it, and rejoins \
+            after it has lost its data directory.
             """)
 
     @OptionGroup(title: "Identity") var identity: Identity
@@ -64,7 +67,8 @@ struct Serve: ParsableCommand {
 
         @Option(
             help: ArgumentHelp(
-                "All members at the cluster's first start. (default: this node alone)",
+                "The members at the cluster's first start. If they run a cluster already, a node with an empty "
+                    + "data directory joins it. (default: this node alone)",
                 valueName: "name=url,…"))
         var cluster: String?
 
@@ -218,16 +222,23 @@ struct Serve: ParsableCommand {
         }
         let log = Logger(label: "parley")
         configuration.tls?.showToOtherNodes()
-        try joining.join(configuration, environment, log)
-        do throws(StartError) {
-            try runNode(configuration) { event in log.info(event) }
+        do {
+            let exit = try runNode(configuration) { [joining] urls, replaced in
+                try joining.join(through: urls, replacing: replaced, configuration, environment, log)
+            } onEvent: {
+                log.info($0)
+            }
             _ = lines.flush(within: .seconds(1))
+            // Exit handlers would pull libraries away from under the thread that still runs.
+            if exit == .interrupted { _exit(0) }
         } catch {
             // If nobody reads the log, nobody would read the reason either, and to tell it would never end.
             guard lines.flush(within: .seconds(1)) else { _exit(ExitStatus.failure.rawValue) }
             switch error {
-            case .usage(let line): throw CommandFailure.usage(line)
-            case .failure(let line): throw CommandFailure(.failure, line)
+            case StartError.usage(let line): throw CommandFailure.usage(line)
+            case StartError.failure(let line): throw CommandFailure(.failure, line)
+            case let error as ClusterUnavailable: throw CommandFailure(.unavailable, error.description)
+            default: throw error
             }
         }
     }

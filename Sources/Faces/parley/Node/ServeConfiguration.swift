@@ -13,7 +13,7 @@ import TLS
 extension Serve.Identity {
     /// Who the node is and to whom it belongs, as the flags and the environment say.
     func configuration(
-        _ environment: Environment, scheme: String = "http"
+        _ environment: Environment, scheme: String = "http", joinURLs: [String] = []
     ) throws(CommandFailure) -> NodeConfiguration {
         let name = try required(environment.value(name, "PARLEY_NAME"), "--name", "PARLEY_NAME")
         guard Serve.isNodeName(name) else {
@@ -29,11 +29,18 @@ extension Serve.Identity {
             address.host.isEmpty
             ? "127.0.0.1" : address.host.contains(":") ? "[\(address.host)]" : address.host
         let alone = "\(name)=\(scheme)://\(host):\(address.port)"
-        let list = try environment.value(cluster, "PARLEY_CLUSTER")
-        let members = try Serve.members(list ?? alone)
-        guard members.contains(where: { $0.name == name }) else {
-            let names = members.map(\.name).joined(separator: ", ")
-            throw .usage("--cluster names \(names), but this node's --name is \(name)")
+        var list = try environment.value(cluster, "PARLEY_CLUSTER")
+        var (members, joinURLs) = (try Serve.members(list ?? alone), joinURLs)
+        if !members.contains(where: { $0.name == name }) {
+            guard !joinURLs.isEmpty else {
+                let names = members.map(\.name).joined(separator: ", ")
+                throw .usage(
+                    "--cluster names \(names), but this node's --name is \(name); a node that is not listed "
+                        + "needs --join")
+            }
+            // It shares its flags with the founders, any of which can admit it.
+            joinURLs += members.map(\.url).filter { !joinURLs.contains($0) }
+            (list, members) = (nil, try Serve.members(alone))
         }
         let advertise = try environment.value(advertise, "PARLEY_ADVERTISE")
         if let advertise, Endpoint(advertise) == nil {
@@ -41,6 +48,7 @@ extension Serve.Identity {
         }
         var configuration = NodeConfiguration(
             name: name, listen: listen, dataDirectory: folder, members: members)
+        configuration.joinURLs = joinURLs
         configuration.guessesURL = list == nil && ["", "0.0.0.0", "::"].contains(address.host)
         configuration.advertise = advertise.flatMap { Endpoint($0)?.url }
         if let name = try environment.value(clusterName, "PARLEY_CLUSTER_NAME") {
@@ -119,7 +127,9 @@ extension Serve {
     /// The configuration that the flags and the environment ask for.
     func configuration(_ environment: Environment) throws(CommandFailure) -> NodeConfiguration {
         let files = try encryption.files(environment)
-        var configuration = try identity.configuration(environment, scheme: files == nil ? "http" : "https")
+        var configuration = try identity.configuration(
+            environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
+        configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
         configuration.tls = files
         configuration.allowsInsecure =
             encryption.allowInsecure || environment["PARLEY_ALLOW_INSECURE"] != nil

@@ -7,13 +7,12 @@ import Primitives
 import Store
 import WAL
 
-/// By what the cluster recognises who asks twice to join, since it was interrupted. It is kept in the data
-/// folder, which is made if it is missing. Nil if the folder belongs to a node already, which need not join.
-public func joiningKey(in folder: String) throws(StartError) -> String? {
+/// Returns the key by which the cluster recognises a repeated request to join. It is kept in the data
+/// directory, which is created if it is missing.
+public func joiningKey(in folder: String) throws(StartError) -> String {
     let disk = PosixDisk()
     let path = folder + "/joining"
     do {
-        guard try DataFolder.owner(of: folder, on: disk) == nil else { return nil }
         try disk.createDirectory(folder)
         if let file = try? disk.open(path) {
             defer { disk.close(file) }
@@ -35,9 +34,10 @@ public func joiningKey(in folder: String) throws(StartError) -> String? {
 }
 
 /// Makes the data folder of a member that has just been admitted, from a backup that was taken after that.
-/// Answers how many keys it has.
+/// A member that may have had a disk before starts without a vote. Returns the number of keys.
 public func joinCluster(
-    _ configuration: NodeConfiguration, as id: UInt64, with backup: String, telling tell: BackupListener
+    _ configuration: NodeConfiguration, as id: UInt64, with backup: String, hasVote: Bool = true,
+    telling tell: BackupListener
 ) throws(StartError) -> Int {
     let backup = try load(backup, tell)
     let own = NodeID(id)
@@ -53,7 +53,8 @@ public func joinCluster(
         try refound(
             settings, with: backup.keyspace, at: backup.position,
             members: try Configuration(decoding: backup.header.configuration),
-            diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
+            diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), hasVote: hasVote,
+            on: PosixDisk()
         ) { tell("written", $0, nil) }
     } catch {
         throw .failure("\(error)")

@@ -51,6 +51,14 @@ extension NodeLoop {
         endClientRequests(reason)
     }
 
+    /// The reason has ended by itself.
+    func returnToService() {
+        outOfService = nil
+        backupClock?.next = now
+        doctor.diagnosis = nil
+        report(.notice("this node is in service again"))
+    }
+
     private func endClientRequests(_ reason: OutOfService) {
         // These have a last line that sends the client to another node.
         endHolds()

@@ -39,7 +39,7 @@ extension NodeLoop {
             doctor.lastQuestion += 1
             let number = Self.firstExamination | doctor.lastQuestion
             let question = question(from: roster.own, to: peer.id)
-            let url = peer.url + Self.findingsPath
+            let url = peer.url + Self.findingsPath + historyQuery
             if peers.post(.send(peer: peer.id, batch: number, url: url, body: question)) {
                 consultation.open[number] = peer.id
             }
@@ -49,7 +49,9 @@ extension NodeLoop {
 
     /// Another node asks what is wrong with this one.
     func tellFindings(_ request: Request, on connection: ConnectionID) {
-        guard let asker = asker(in: request), roster.member(asker) != nil else {
+        let asker = asker(in: request)
+        if let asker, rejectsHistory(of: request, from: asker, on: connection) { return }
+        guard let asker, roster.member(asker) != nil else {
             return refusePeer(connection, .misdirectedHost, "another node is meant; this is \(roster.own)")
         }
         var json = JSONWriter()
@@ -64,9 +66,12 @@ extension NodeLoop {
     func hearsFindings(_ news: PeerReport) -> Bool {
         let range = Self.firstExamination..<Self.firstExamination << 1
         switch news {
-        case .answered(_, let number, let status, let body) where range.contains(number):
+        case .answered(let peer, let number, let status, let body) where range.contains(number):
             let report = status == 200 ? Report(parsing: body) : nil
-            take((Self.answer(status, body, isReport: report != nil), report), to: number)
+            let isForeign = isHistoryRejected(status, body, by: peer)
+            take(
+                (isForeign ? .foreignHistory : Self.answer(status, body, isReport: report != nil), report),
+                to: number)
         case .failed(_, let number, let reason, let reached) where range.contains(number):
             take((reached ? .none : .unreachable(reason), nil), to: number)
         default: return false

@@ -16,6 +16,10 @@ public struct NodeConfiguration: Sendable {
     /// All members at the cluster's first start, this node among them, each with the URL that the others
     /// reach it at.
     public var members: [(name: String, url: String)]
+    /// Nodes of a running cluster, which a node with an empty data directory joins.
+    public var joinURLs: [String] = []
+    /// The member whose place it takes when it joins.
+    public var replaces: String?
     /// Whether this node's URL among them is a guess, since it listens at every address.
     public var guessesURL = false
     /// What the cluster is called.

@@ -7,6 +7,8 @@ import Primitives
 
 /// What the other threads tell the node loop.
 enum NodeInput: Sendable {
+    /// Discovery has found a running cluster in which this empty node needs another identity.
+    case clusterFound
     /// The disk thread has done something; writing and syncing took so long.
     case log(LogReport, took: Instant.Span)
     /// The checkpoint thread has done something.

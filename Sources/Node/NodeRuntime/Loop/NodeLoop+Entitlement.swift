@@ -20,9 +20,10 @@ extension NodeLoop {
     func progressEntitlement() {
         for (node, number) in entitlement.questions(at: now) {
             guard let member = roster.member(node) else { continue }
+            let url = member.url + Self.standingPath + historyQuery
             _ = peers.post(
                 .send(
-                    peer: node, batch: Self.firstQuestion | number, url: member.url + Self.standingPath,
+                    peer: node, batch: Self.firstQuestion | number, url: url,
                     body: question(from: roster.own, to: node)))
         }
         tell(
@@ -70,6 +71,7 @@ extension NodeLoop {
     /// A member that has just started asks.
     func tellStanding(_ request: Request, on connection: ConnectionID) {
         let id = asker(in: request)
+        if let id, rejectsHistory(of: request, from: id, on: connection) { return }
         if let id, node.replica.hasRemoved(id) {
             return refusePeer(connection, .misdirectedHost, "node \(id) \(Self.removal)")
         }
@@ -96,7 +98,9 @@ extension NodeLoop {
                 testimony = .unaware
             }
             take(testimony, to: batch, from: peer)
-            if tellsRemoval(status, body) { noteRemoval(by: peer) }
+            if !isHistoryRejected(status, body, by: peer), tellsRemoval(status, body) {
+                noteRemoval(by: peer)
+            }
         case .failed(let peer, let batch, _, _) where batch >= Self.firstQuestion:
             take(nil, to: batch, from: peer)
         default: return false

@@ -94,9 +94,7 @@ extension NodeLoop {
     /// Tells those who have gone: their clients should not wait for them to find out.
     func sayGoodbye() {
         for old in departed {
-            let envelope = Envelope(
-                cluster: roster.cluster, from: roster.own, to: old.id, incarnation: incarnation, batch: 0,
-                messages: [])
+            let envelope = node.envelope([], 0, to: old.id)
             let url = old.url + "/peer/messages?" + Self.goodbye
             _ = peers.post(.send(peer: old.id, batch: 0, url: url, body: envelope.encode()))
         }

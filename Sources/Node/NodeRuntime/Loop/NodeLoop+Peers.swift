@@ -84,20 +84,30 @@ extension NodeLoop {
         if path.elementsEqual(Self.findingsPath.utf8), request.method == .post {
             return tellFindings(request, on: connection)
         }
+        if path.elementsEqual(ClusterView.path.utf8), request.method == .get {
+            return describeCluster(request, on: connection)
+        }
         refusePeer(connection, .noSuchRoute, "peers use /peer/messages and /peer/snapshots/{index}-{term}")
     }
 
     private func takeMessages(_ request: Request, on connection: ConnectionID) {
         let isJSON = request.field("content-type")?.starts(with: "application/json".utf8) ?? false
-        let envelope: Envelope
+        var envelope: Envelope
         do throws(WireError) {
             envelope = isJSON ? try Envelope(json: request.body) : try Envelope(decoding: request.body)
         } catch {
             return refusePeer(connection, isJSON ? .badJSON : .badRequest, error.description)
         }
+        if discoveryWatch != nil { noteCaller(request, of: envelope.cluster, on: connection) }
         guard envelope.cluster == roster.cluster else {
             let detail = "this node belongs to cluster \(roster.cluster), the message to \(envelope.cluster)"
             return refusePeer(connection, .misdirectedHost, detail)
+        }
+        // The JSON form is written by hand, and names no history.
+        if isJSON { envelope.history = node.replica.keyspace.history }
+        // First, because ids mean nothing in another history: not even that the sender was removed.
+        if envelope.to == roster.own, node.rejectsHistory(of: envelope) {
+            return refuseForeignHistory(of: envelope.from, on: connection)
         }
         // To ask the node for the place would copy it.
         var place = node.links.firstIndex { $0.id == envelope.from }
@@ -178,13 +188,7 @@ extension NodeLoop {
 
     /// Sends a request with nothing in it but what every request says. Each peer gets one when it comes:
     /// followers hardly ever talk to each other otherwise.
-    func greet(_ peer: NodeID) {
-        var envelope = Envelope(
-            cluster: roster.cluster, from: roster.own, to: peer, incarnation: incarnation, batch: 0,
-            messages: [])
-        envelope.level = node.replica.keyspace.agreedLevel
-        post(envelope)
-    }
+    func greet(_ peer: NodeID) { post(node.envelope([], 0, to: peer)) }
 
     func refusePeer(_ connection: ConnectionID, _ code: ProblemCode, _ detail: String) {
         let response = api.problem(code, detail: detail, context: context())
@@ -209,7 +213,9 @@ extension NodeLoop {
                     // At another place it may be another node, or want another scheme.
                     seek(peer)
                 }
-                warn(of: peer, "refused messages with status \(status)")
+                if !isHistoryRejected(status, body, by: peer) {
+                    warn(of: peer, "refused messages with status \(status)")
+                }
                 // It refuses whole batches, before the first message is looked at; but the transport may have
                 // sent this one twice, and the first copy may have been taken.
                 return step(.peerFailed(peer, batch: batch, reached: true))
@@ -231,7 +237,7 @@ extension NodeLoop {
     }
 
     /// Tells what is wrong between this node and a peer; again only after a while.
-    private func warn(of peer: NodeID, _ trouble: String) {
+    func warn(of peer: NodeID, _ trouble: String) {
         if let last = troubles[peer], last.text == trouble, now - last.toldAt < .seconds(30) { return }
         troubles[peer] = (trouble, now)
         report(.warning("\(name(of: peer)) \(trouble)"))

@@ -54,6 +54,8 @@ final class NodeLoop {
     var node: Node
     /// Whether the node has its vote, and what it does to have it.
     var entitlement: Entitlement
+    /// Exists while a cofounder holds nothing.
+    var discoveryWatch: DiscoveryWatch?
     /// When people are told next what the node's vote waits for.
     var tellsWaitAt = Instant.never
     /// Not before then are the members written down again.
@@ -251,7 +253,7 @@ final class NodeLoop {
         while true {
             turn()
             if let failure { throw .failure(failure) }
-            if hasStopped { return }
+            if hasStopped || discoveryWatch?.hasFoundCluster == true { return }
         }
     }
 
@@ -318,6 +320,7 @@ final class NodeLoop {
         if keptChanges != nil, outOfService == nil { progressKeptChanges() }
         if Self.deadline(of: &node) <= now { step(.timeout) }
         endTurn()
+        if discoveryWatch != nil { checkDiscoveryWatch() }
         progressDrain()
         followClocksOfEvents()
         progressConnections()
@@ -352,7 +355,11 @@ final class NodeLoop {
         if !departed.isEmpty { sayGoodbye() }
         for place in effects.indices { carryOut(effects[place]) }
         effects.removeAll(keepingCapacity: true)
-        if let reason = node.outOfService { stayOutOfService(reason) }
+        if let reason = node.outOfService {
+            stayOutOfService(reason)
+        } else if outOfService != nil {
+            returnToService()
+        }
         if loggedTold != nil { reachForCuts() }
         if metrics.isTimingCommit { metrics.committed(node.replica.raft.commit, at: now) }
         if !writeTimes.isEmpty { writeTimes.noteCommit(node.replica.raft.commit, at: turnEnd) }
@@ -418,6 +425,7 @@ final class NodeLoop {
         case .checkpoint(let report): take(report)
         case .partsTaken(let count): noteWaitingParts(-count)
         case .fatal(let reason): failure = reason
+        case .clusterFound: discoveryWatch?.hasFoundCluster = true
         case .peer(let report): take(report)
         case .address(let peer, let address): datagrams.note(address, of: peer)
         case .name(let peer, let place, let took, let isFound):

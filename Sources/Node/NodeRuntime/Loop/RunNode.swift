@@ -18,35 +18,106 @@ import WatchForms
 import Watches
 import Wire
 
+/// How ``runNode(_:admit:onEvent:)`` ended.
+public enum NodeExit: Sendable {
+    /// The node was asked to stop, and has handed over.
+    case stopped
+    /// It was asked to stop while a thread still prepared its data directory.
+    case interrupted
+}
+
 /// Runs one node until it is told to stop by SIGTERM or SIGINT and has handed over, or until it can't go on.
 ///
-/// `report` is called on the node's own thread and must not block.
+/// `report` is called on the node's own thread and must not block. Throws a ``StartError``,
+/// ``ClusterUnavailable``, or what `admit` throws.
 public func runNode(
-    _ configuration: NodeConfiguration, onEvent report: @escaping @Sendable (NodeNews) -> Void
-) throws(StartError) {
+    _ configuration: NodeConfiguration, admit: @escaping Admission,
+    onEvent report: @escaping @Sendable (NodeNews) -> Void
+) throws -> NodeExit {
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
+    let discovery = try Discovery(configuration, admit: admit, report: report)
+    var isRestart = false
+    while true {
+        if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
+        report(
+            .notice("a cluster is running already, and this node holds nothing: it starts as a member of it"))
+        try starting { try DataFolder.disown(configuration.dataDirectory, on: PosixDisk()) }
+        isRestart = true
+    }
+}
+
+/// Returns nil if the node holds nothing and has to start again.
+private func start(
+    _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
+    _ report: @escaping @Sendable (NodeNews) -> Void
+) throws -> NodeExit? {
+    let signals = try starting { try SignalSource() }
+    let gate = Gate(configuration)
+    let secrets = try configuration.tls.map(readSecrets)
+    let handshakes = try starting { try secrets.map { try Handshakes($0) } }
+    defer { handshakes?.stop() }
+    var server = try starting {
+        try makeServer(configuration, httpLimits(configuration.memory), gate, handshakes, report)
+    }
+    let socket = try starting { try UDPSocket(on: configuration.listen) }
+    var poller = try starting { try Poller() }
+    try starting { try server.register(with: poller) }
+    var inbound: [Inbound] = []
+    if try owner(of: configuration, on: PosixDisk()) != nil {
+        if !configuration.joinURLs.isEmpty {
+            report(.notice("the data folder belongs to a member already: --join is passed over"))
+        }
+    } else if isRestart || !discovery.planner.isCofounder {
+        var listener = StartupListener(configuration, discovery, gate)
+        guard let held = try listener.run(&server, &poller) else { return .interrupted }
+        inbound = held
+    }
     let seed = Entropy.seed()
+    let opened = try open(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
+    let roster = opened.roster
+    let restored = opened.restored
+    // What was read to get there is of no use any more.
+    Memory.trim()
+    for note in restored.notes { report(.warning(note)) }
+    let listening = Listening(
+        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound)
     do {
-        let signals = try SignalSource()
-        let gate = Gate(configuration)
-        let secrets = try configuration.tls.map(readSecrets)
-        let handshakes = try secrets.map { try Handshakes($0) }
-        let server = try makeServer(
-            configuration, httpLimits(configuration.memory), gate, handshakes, report)
-        let socket = try UDPSocket(on: configuration.listen)
-        let opened = try open(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
-        let roster = opened.roster
-        let restored = opened.restored
-        // What was read to get there is of no use any more.
-        Memory.trim()
-        for note in restored.notes { report(.warning(note)) }
-        try run(configuration, roster, gate, secrets, signals, server, socket, restored, seed: seed, report)
-        handshakes?.stop()
-    } catch let error as StartError {
-        throw error
+        return try run(
+            configuration, roster, gate, secrets, listening, restored, discovery, seed: seed, report)
     } catch {
-        throw .failure("\(error)")
+        throw error as? StartError ?? .failure("\(error)")
+    }
+}
+
+/// Reports any failure as a ``StartError``.
+private func starting<Result: ~Copyable>(_ body: () throws -> Result) throws(StartError) -> Result {
+    do {
+        return try body()
+    } catch {
+        throw error as? StartError ?? .failure("\(error)")
+    }
+}
+
+/// What a node has before its data directory is open.
+private struct Listening: ~Copyable {
+    let signals: SignalSource
+    let server: HTTPServer
+    let socket: UDPSocket
+    let poller: Poller
+    /// Requests that have arrived meanwhile.
+    let inbound: [Inbound]
+}
+
+/// Starts the search that runs beside a cofounder while it holds nothing.
+private func watchForCluster(_ discovery: Discovery, beside loop: NodeLoop) throws(SystemError)
+    -> OwnedThread?
+{
+    guard discovery.planner.isCofounder, loop.isBlank else { return nil }
+    let (stop, mailbox) = (try Mailbox<Void>(capacity: 1), loop.mailbox)
+    loop.discoveryWatch = DiscoveryWatch(discovery: discovery, stop: stop)
+    return try startThread(named: "discovery", owning: discovery) {
+        $0.watch(until: stop) { _ = mailbox.post(.clusterFound) }
     }
 }
 
@@ -97,17 +168,18 @@ private func findAddresses(
 /// Starts the threads, runs the node loop on this one, and ends the threads.
 private func run(
     _ configuration: NodeConfiguration, _ roster: Roster, _ gate: Gate, _ secrets: ServerSecrets?,
-    _ signals: consuming SignalSource,
-    _ server: consuming HTTPServer, _ socket: consuming UDPSocket,
-    _ restored: consuming Restored<PosixDisk>, seed: UInt64,
-    _ report: @escaping @Sendable (NodeNews) -> Void
-) throws {
+    _ listening: consuming Listening, _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery,
+    seed: UInt64, _ report: @escaping @Sendable (NodeNews) -> Void
+) throws -> NodeExit? {
     let mailbox = try Mailbox<NodeInput>(capacity: 65_536)
-    let poller = try Poller()
+    let inbound = listening.inbound
+    let signals = listening.signals
+    let server = listening.server
+    let socket = listening.socket
+    let poller = listening.poller
     try poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
     try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
     try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
-    try server.register(with: poller)
     let disk = try Mailbox<LogCommand>(capacity: 65_536)
     let checkpoints = try Mailbox<CheckpointCommand>(capacity: 4_096)
     let longReads = try Mailbox<LongRead?>(capacity: 256)
@@ -151,6 +223,8 @@ private func run(
         auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
         seed: seed, report: report)
     loop.secrets = secrets
+    loop.inbound = inbound
+    let discoveryThread = try watchForCluster(discovery, beside: loop)
     do throws(SystemError) {
         loop.machineToken = try MachineToken(in: configuration.dataDirectory)
     } catch {
@@ -178,6 +252,7 @@ private func run(
     } catch {
         failure = error
     }
+    _ = loop.discoveryWatch?.stop.post(())
     secretFiles.stop()
     peers.stop()
     addresses.stop()
@@ -191,7 +266,9 @@ private func run(
     readThread.join()
     passwordThread.join()
     backupThread.join()
+    discoveryThread?.join()
     auditFile?.stop()
     _ = folder.path  // The folder stays locked until here.
     if let failure { throw failure }
+    return loop.discoveryWatch?.hasFoundCluster == true && loop.drain == nil ? nil : .stopped
 }

@@ -42,8 +42,12 @@ func open<D: Disk>(
             return Opened(restored: restored, roster: listed)
         }
         let others = listed.peers.filter { agreed.member(named: $0.name) != nil }
-        let isOfAnother = others.isEmpty && listed.members.count > 1
-        guard !isOfAnother, !restored.replica.raft.configuration.voters.isEmpty else {
+        // A list that names no present or former member was meant for another directory. The state remembers
+        // only the last members that left.
+        let mayBeOurs =
+            isListed || listed.peers.isEmpty || agreed.all.last?.id.rawValue != UInt64(agreed.all.count)
+            || listed.peers.contains { peer in agreed.all.contains { $0.name == peer.name } }
+        guard mayBeOurs, !restored.replica.raft.configuration.voters.isEmpty else {
             try restored.folder.verify(
                 cluster: listed.cluster, node: listed.own, nodeName: configuration.name)
             throw StartError.failure("the data folder \(configuration.dataDirectory) does not say who votes")
@@ -66,7 +70,7 @@ func open<D: Disk>(
     }
 }
 
-private func owner<D: Disk>(
+func owner<D: Disk>(
     of configuration: NodeConfiguration, on disk: D
 ) throws(StartError) -> FolderIdentity? {
     do throws(DataFolderError) {

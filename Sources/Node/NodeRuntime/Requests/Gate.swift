@@ -14,8 +14,10 @@ import TLS
 final class Gate: Sendable {
     /// The header line in which a node shows that it knows the cluster's key, if there is one.
     static func proof(of keys: [SharedKey]) -> [String] {
-        keys.first.map { ["Parley-Peer-Proof: \($0.proof)"] } ?? []
+        keys.first.map { ["\(proofHeader): \($0.proof)"] } ?? []
     }
+
+    static let proofHeader = "Parley-Peer-Proof"
 
     private let api: NativeAPI
     /// Whether nobody has to show anything.
@@ -102,13 +104,18 @@ final class Gate: Sendable {
             guard asksClients, visitor.certificate == nil, !isProbe(request) else { return nil }
             return usersAreAsked.load(ordering: .relaxed) ? nil : .certificateNeeded
         }
-        if visitor.certificate?.isNode == true { return nil }
-        let proofs = proofs.withLock { $0 }
-        guard !proofs.isEmpty else { return asksClients ? .unprovenPeer : nil }
+        if isProvenPeer(request, from: visitor) { return nil }
         // Releases that prove nothing speak no TLS either.
-        guard speaksTLS || peersProve.load(ordering: .relaxed) else { return nil }
+        return speaksTLS || peersProve.load(ordering: .relaxed) ? .unprovenPeer : nil
+    }
+
+    /// Whether a request has the credentials of a node, or the cluster has none to check.
+    func isProvenPeer(_ request: Request, from visitor: Visitor) -> Bool {
+        if visitor.certificate?.isNode == true { return true }
+        let proofs = proofs.withLock { $0 }
+        guard !proofs.isEmpty else { return !asksClients }
         let shown = request.field("parley-peer-proof") ?? []
-        return proofs.contains { Secret.isSame(shown, $0) } ? nil : .unprovenPeer
+        return proofs.contains { Secret.isSame(shown, $0) }
     }
 
     /// What orchestrators ask, who have no certificates.

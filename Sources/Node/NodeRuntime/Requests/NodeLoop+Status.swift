@@ -62,6 +62,7 @@ private struct NodeView {
         var status = NodeStatus()
         status.id = roster.own
         status.clusterID = roster.cluster
+        status.historyID = keyspace.historyID
         status.level = keyspace.agreedLevel
         status.role = role(raft.role)
         status.term = raft.term
@@ -202,6 +203,10 @@ private struct NodeView {
                 name: "current", probes: [.readyz, .startupz], isPassing: isFresh,
                 reason: current.map { "last known to be current \((now - $0).milliseconds) ms ago" }
                     ?? "not known to be current since it started"),
+            .init(
+                name: "history", probes: [.readyz],
+                isPassing: !node.replica.keyspace.history.isPendingRestore,
+                reason: "the restored cluster has not committed its identity yet"),
             .init(
                 name: "applied", probes: [.readyz], isPassing: behind < 10_000,
                 reason: "\(behind) committed entries are not applied"),

@@ -1,0 +1,76 @@
+import JSON
+import Primitives
+
+/// A node's response to `GET /peer/cluster`: what a node with an empty data directory needs to find its
+/// place.
+struct ClusterView: Sendable, Equatable {
+    struct Member: Sendable, Equatable {
+        var id: NodeID
+        var name: String
+        var url: String
+    }
+
+    static let path = "/peer/cluster"
+
+    /// The name of the responding node.
+    var node: String
+    var cluster: ClusterID
+    var clusterName: String
+    /// Empty until the cluster has committed its member list.
+    var members: [Member] = []
+    /// Whether the node is in service and in contact with a leader, so that `members` is up to date.
+    var isCurrent = false
+    var appliedIndex = LogIndex.zero
+    /// The position of the node's newest checkpoint.
+    var checkpointIndex = LogIndex.zero, checkpointTerm = Term.zero
+}
+
+extension ClusterView {
+    func member(named name: String) -> Member? { members.first { $0.name == name } }
+
+    func encode() -> [UInt8] {
+        var json = JSONWriter()
+        json.beginObject()
+        json.field("node", node)
+        json.field("cluster", cluster.description)
+        json.field("cluster_name", clusterName)
+        json.field("current", isCurrent)
+        json.field("applied_index", appliedIndex.description)
+        json.field("checkpoint_index", checkpointIndex.description)
+        json.field("checkpoint_term", checkpointTerm.description)
+        json.name("members")
+        json.beginArray()
+        for member in members {
+            json.beginObject()
+            json.field("id", member.id.description)
+            json.field("name", member.name)
+            json.field("peer_url", member.url)
+            json.endObject()
+        }
+        json.endArray()
+        json.endObject()
+        return json.take()
+    }
+
+    /// Parses a response body; nil if it is not a view.
+    init?(decoding body: [UInt8]) {
+        func number(_ value: JSONValue?, radix: Int = 10) -> UInt64? {
+            value?.string.flatMap { UInt64($0, radix: radix) }
+        }
+        guard let json = try? JSONValue(parsing: body), let node = json["node"]?.string,
+            let cluster = number(json["cluster"], radix: 16), let clusterName = json["cluster_name"]?.string,
+            case .bool(let isCurrent)? = json["current"], let applied = number(json["applied_index"]),
+            let index = number(json["checkpoint_index"]), let term = number(json["checkpoint_term"]),
+            let members = json["members"]?.elements
+        else { return nil }
+        self.init(
+            node: node, cluster: ClusterID(cluster), clusterName: clusterName, isCurrent: isCurrent,
+            appliedIndex: LogIndex(applied), checkpointIndex: LogIndex(index), checkpointTerm: Term(term))
+        for member in members {
+            guard let id = number(member["id"]), let name = member["name"]?.string,
+                let url = member["peer_url"]?.string
+            else { return nil }
+            self.members.append(Member(id: NodeID(id), name: name, url: url))
+        }
+    }
+}

@@ -1,0 +1,123 @@
+import Platform
+import Primitives
+import Store
+import Synchronization
+import WAL
+
+/// Asks a running cluster to admit this node and fills its data directory: the client's side of `--join`.
+public typealias Admission = @Sendable (_ urls: [String], _ replacing: String?) throws -> Void
+
+/// Looks for the cluster of a node whose data directory is empty, and prepares the directory accordingly.
+final class Discovery: Sendable {
+    /// How long a node that can't bootstrap looks for its cluster.
+    private static let timeout = Instant.Span.seconds(60)
+    /// A leader calls with every heartbeat, so a caller that is silent for this long has gone.
+    private static let callerLifetime = Instant.Span.seconds(3)
+    private static let maxCallers = 4
+
+    let planner: StartPlanner
+    /// Identifies this process in its responses.
+    let process = hexadecimal(Entropy.seed(), digits: 16)
+
+    private let configuration: NodeConfiguration
+    private let admit: Admission
+    private let report: @Sendable (NodeNews) -> Void
+    private let callers = Mutex<[(seed: Seed, calledAt: Instant)]>([])
+
+    init(
+        _ configuration: NodeConfiguration, admit: @escaping Admission,
+        report: @escaping @Sendable (NodeNews) -> Void
+    ) throws(StartError) {
+        planner = try StartPlanner(configuration)
+        (self.configuration, self.admit, self.report) = (configuration, admit, report)
+    }
+
+    /// Records a peer that has sent messages. It may be all that is left when the flags name only former
+    /// members.
+    func noteCaller(at url: String?, of cluster: ClusterID) {
+        guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }) else { return }
+        callers.withLock { callers in
+            callers.removeAll { $0.seed.url == url }
+            callers.append((Seed(url: url, source: .caller(cluster)), Clock.now()))
+            callers = callers.suffix(Self.maxCallers)
+        }
+    }
+
+    /// Blocks until the node can open its data directory.
+    func prepareDirectory() throws {
+        var probe = PeerProbe(configuration, process: process)
+        let start = Clock.now()
+        // If the node is a member that has lost its disk, the leader's heartbeats arrive within this time.
+        if planner.isSoleFounder { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
+        var warnsAt = start + .seconds(3)
+        while true {
+            var obstacle: String
+            switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
+            case .asConfigured: return
+            case .join(let urls, let replaced): return try admit(urls, replaced)
+            case .wait(let reason): obstacle = reason
+            case .rejoin(let id, let url):
+                do throws(StartError) {
+                    return try rejoin(as: id, from: url, &probe)
+                } catch {
+                    obstacle = error.line
+                }
+            }
+            obstacle = "the data directory is empty and no cluster can be joined: \(obstacle)"
+            guard Clock.now() < start + Self.timeout else { throw ClusterUnavailable(description: obstacle) }
+            if Clock.now() >= warnsAt {
+                warnsAt = Clock.now() + .seconds(20)
+                report(.warning(obstacle))
+            }
+            CurrentThread.sleep(for: .milliseconds(200))
+        }
+    }
+
+    /// Runs beside a cofounder that holds nothing yet. Calls `found` if a running cluster has no place for
+    /// it under its first id; ends without that when `stop` receives something.
+    func watch(until stop: Mailbox<Void>, found: () -> Void) {
+        var probe = PeerProbe(configuration, process: process)
+        var received: [Void] = []
+        while received.isEmpty {
+            let plan = planner.plan(callers: recentCallers) { url in
+                // Each probe can take seconds, and the node waits for this thread when it stops.
+                if received.isEmpty { stop.drain(into: &received) }
+                return received.isEmpty ? probe.view(at: url) : .unreachable("the search has ended")
+            }
+            guard received.isEmpty else { return }
+            if plan != .asConfigured { return found() }
+            stop.wait(until: Clock.now() + .milliseconds(500), into: &received)
+        }
+    }
+
+    private var recentCallers: [Seed] {
+        let now = Clock.now()
+        return callers.withLock { $0.filter { now - $0.calledAt < Self.callerLifetime }.map(\.seed) }
+    }
+
+    private func rejoin(as id: NodeID, from url: String, _ probe: inout PeerProbe) throws(StartError) {
+        report(.notice("the cluster lists this node as a member: copying the state from \(url)"))
+        let file = configuration.dataDirectory + "/joining.parley"
+        defer { try? Files.remove(file) }
+        var reportsAt = Clock.now() + .seconds(5)
+        func progress(_ work: String, _ bytes: Int, _ total: Int?) {
+            guard Clock.now() >= reportsAt else { return }
+            reportsAt = Clock.now() + .seconds(5)
+            report(.notice("rejoining: \(work) \(bytes >> 20) MiB" + (total.map { " of \($0 >> 20)" } ?? "")))
+        }
+        do {
+            try PosixDisk().createDirectory(configuration.dataDirectory)
+        } catch {
+            throw .failure("\(error)")
+        }
+        try probe.saveCheckpoint(from: url, to: file, progress: progress)
+        _ = try joinCluster(configuration, as: id.rawValue, with: file, hasVote: false, telling: progress)
+        try? Files.remove(configuration.dataDirectory + "/joining")
+    }
+}
+
+/// No cluster could be reached by a node that needs one to start.
+public struct ClusterUnavailable: Error, CustomStringConvertible {
+    /// What was tried, in one line.
+    public let description: String
+}

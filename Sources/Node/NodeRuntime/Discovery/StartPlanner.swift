@@ -1,0 +1,139 @@
+import Primitives
+
+/// A URL at which a running cluster may be found.
+struct Seed: Sendable, Equatable {
+    enum Source: Sendable, Equatable {
+        /// It is in `--join`.
+        case join
+        /// It is in `--cluster`, under this name.
+        case listed(name: String)
+        /// A node of this cluster has sent messages from there.
+        case caller(ClusterID)
+    }
+
+    var url: String
+    var source: Source
+}
+
+/// The result of asking a URL for its view.
+enum ProbeResult: Sendable, Equatable {
+    case view(ClusterView)
+    /// This process answered: the URL is another name for its own address.
+    case ownProcess
+    /// Something answered without a view, such as an earlier release.
+    case unsupported
+    case unreachable(String)
+}
+
+/// How a node with an empty data directory starts.
+enum StartPlan: Sendable, Equatable {
+    /// As its flags say: it bootstraps a cluster, or is a founder that catches up under its first id.
+    case asConfigured
+    /// It is a member already. It copies a checkpoint from this URL, and has no vote until it has caught up.
+    case rejoin(as: NodeID, from: String)
+    /// It asks these nodes to admit it, in place of a member if one is named.
+    case join(through: [String], replacing: String?)
+    /// It can't decide yet, for this reason.
+    case wait(String)
+}
+
+/// Decides how a node with an empty data directory starts, so that one set of flags serves for its whole
+/// life.
+struct StartPlanner: Sendable {
+    private let configuration: NodeConfiguration
+    /// The ids that the flags give at a bootstrap.
+    private let listed: Roster
+
+    init(_ configuration: NodeConfiguration) throws(StartError) {
+        self.configuration = configuration
+        listed = try Roster(configuration)
+    }
+
+    /// Whether `--cluster` names this node among others, so that it may bootstrap with them.
+    var isCofounder: Bool { listed.members.count > 1 }
+
+    /// Whether the node bootstraps a cluster by itself if it finds none.
+    var isSoleFounder: Bool { !isCofounder && joinURLs.isEmpty }
+
+    /// The seeds from the flags.
+    var seeds: [Seed] {
+        let listedSeeds = listed.peers.map { Seed(url: $0.url, source: .listed(name: $0.name)) }
+        return joinURLs.map { Seed(url: $0, source: .join) }
+            + listedSeeds.filter { !joinURLs.contains($0.url) }
+    }
+
+    /// Without the node's own, so that a cluster's first node can have the same `--join` as the others.
+    private var joinURLs: [String] {
+        configuration.joinURLs.filter { $0 != listed.ownMember.url && $0 != configuration.advertise }
+    }
+
+    /// Probes the seeds in order until one of them decides.
+    func plan(callers: [Seed], probe: (String) -> ProbeResult) -> StartPlan {
+        var obstacles: [String] = []
+        for seed in seeds + callers {
+            switch plan(seed, probe(seed.url), probe) {
+            case .wait(let reason)?: obstacles.append("\(seed.url) \(reason)")
+            case let plan?: return plan
+            case nil: break
+            }
+        }
+        // Cofounders have their own protocol, which bootstraps only if every one of them is empty.
+        if isCofounder || (isSoleFounder && obstacles.isEmpty) { return .asConfigured }
+        return .wait(obstacles.isEmpty ? "--join leads only to this node" : obstacles.joined(separator: "; "))
+    }
+
+    /// Returns nil if the seed says nothing about this node's cluster.
+    private func plan(_ seed: Seed, _ result: ProbeResult, _ probe: (String) -> ProbeResult) -> StartPlan? {
+        let isRelevant = seed.source == .join || seed.source == .caller(listed.cluster)
+        switch result {
+        case .ownProcess: return nil
+        case .unreachable(let reason): return isRelevant ? .wait("can't be reached: \(reason)") : nil
+        case .unsupported where seed.source == .join: return admission(replacing: configuration.replaces)
+        case .unsupported:
+            return isRelevant ? .wait("counts this node as a member, but runs an earlier release") : nil
+        case .view(let view):
+            guard belongsHere(view, at: seed) else { return nil }
+            guard view.isCurrent else { return .wait("has no leader") }
+            return plan(in: view, at: seed, probe)
+        }
+    }
+
+    /// Whether a view is of this node's cluster, and not of one that has taken over an address.
+    private func belongsHere(_ view: ClusterView, at seed: Seed) -> Bool {
+        let hasSameName = view.cluster == listed.cluster || view.clusterName == configuration.clusterName
+        switch seed.source {
+        case .join: return true
+        case .listed(let name): return hasSameName && view.node == name
+        case .caller: return hasSameName && view.member(named: configuration.name) != nil
+        }
+    }
+
+    private func plan(in view: ClusterView, at seed: Seed, _ probe: (String) -> ProbeResult) -> StartPlan? {
+        let isFounder = isCofounder && view.cluster == listed.cluster
+        guard let member = view.member(named: configuration.name) else {
+            // Until the list is committed, the members are the founders.
+            if isFounder, view.members.isEmpty { return .asConfigured }
+            return admission(through: seed, replacing: configuration.replaces)
+        }
+        if isFounder, member.id == listed.own { return .asConfigured }
+        if seed.source == .join, configuration.replaces == member.name {
+            return admission(replacing: member.name)
+        }
+        let rejoin = StartPlan.rejoin(as: member.id, from: seed.url)
+        if member.url == listed.ownMember.url || member.url == configuration.advertise { return rejoin }
+        let holder = probe(member.url)
+        if holder == .ownProcess { return rejoin }
+        if case .caller = seed.source { return nil }
+        // Two processes must never share an id. If the other one runs, admission fails: the name is taken.
+        switch holder {
+        case .view(let other) where other.node == member.name: return admission(through: seed, replacing: nil)
+        case .unsupported: return admission(through: seed, replacing: nil)
+        default: return admission(through: seed, replacing: member.name)
+        }
+    }
+
+    private func admission(through seed: Seed? = nil, replacing member: String?) -> StartPlan {
+        let first = seed.map { [$0.url] } ?? []
+        return .join(through: first + joinURLs.filter { !first.contains($0) }, replacing: member)
+    }
+}

@@ -1,0 +1,110 @@
+import API
+import HTTP
+import HTTPServer
+import Platform
+import Primitives
+import Wire
+
+/// Serves the node's port while its data directory is prepared on another thread: it responds to probes,
+/// records the peers that call, and holds client requests for the node.
+struct StartupListener {
+    /// How long a client request is held. A bootstrap is quicker; a join may take much longer.
+    private static let holdTimeout = Instant.Span.seconds(3)
+
+    private let discovery: Discovery
+    private let gate: Gate
+    private let api: NativeAPI
+    private var held: [(connection: ConnectionID, request: Request, deadline: Instant)] = []
+    private var inbound: [Inbound] = []
+
+    init(_ configuration: NodeConfiguration, _ discovery: Discovery, _ gate: Gate) {
+        (self.discovery, self.gate) = (discovery, gate)
+        api = NativeAPI(
+            settings: NativeAPI.Settings(
+                nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
+                version: parleyVersion))
+    }
+
+    /// Returns the requests that are left for the node, or nil if a signal asked the process to stop.
+    mutating func run(_ server: inout HTTPServer, _ poller: inout Poller) throws -> [Inbound]? {
+        let signals = try SignalSource()
+        try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
+        defer { poller.remove(signals.descriptor) }
+        let done = try Mailbox<Result<Void, any Error>>(capacity: 1)
+        try poller.add(done.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+        defer { poller.remove(done.bell.descriptor) }
+        _ = try startThread(named: "discovery", owning: discovery) { discovery in
+            _ = done.post(Result(catching: discovery.prepareDirectory))
+        }
+        var ready: [Poller.Ready] = []
+        var results: [Result<Void, any Error>] = []
+        while results.isEmpty {
+            let deadline = min(server.deadline, held.first?.deadline ?? .never)
+            poller.wait(until: inbound.isEmpty ? deadline : .zero, into: &ready)
+            let now = Clock.now()
+            for event in ready {
+                if server.owns(event.token) {
+                    server.handle(event, at: now, on: poller, into: &inbound)
+                } else if event.token == NodeLoop.Token.mailbox {
+                    done.drain(into: &results)
+                } else if signals.next() != nil {
+                    return nil
+                }
+            }
+            server.decrypt(into: &inbound)
+            if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
+            handleInbound(&server, at: now)
+            server.flush(at: now, on: poller, into: &inbound)
+            _ = gate.takeRefusals()
+        }
+        try results[0].get()
+        return held.map { .request($0.connection, $0.request) } + inbound
+    }
+
+    private mutating func handleInbound(_ server: inout HTTPServer, at now: Instant) {
+        let events = inbound
+        inbound = []
+        for event in events {
+            switch event {
+            case .request(let connection, let request):
+                guard let response = response(to: request, from: server.visitor(of: connection)) else {
+                    held.append((connection, request, now + Self.holdTimeout))
+                    continue
+                }
+                server.respond(to: connection, response, at: now, into: &inbound)
+            case .closed(let connection): held.removeAll { $0.connection == connection }
+            case .drained: break
+            }
+        }
+        let expired = held.prefix { $0.deadline <= now }
+        for request in expired {
+            server.respond(to: request.connection, unavailable, at: now, into: &inbound)
+        }
+        held.removeFirst(expired.count)
+    }
+
+    /// Returns nil for a request that should wait for the node.
+    private func response(to request: Request, from visitor: Visitor) -> Response? {
+        if let refusal = gate.refusal(of: request, from: visitor) { return refusal }
+        if request.path.elementsEqual("/livez".utf8) {
+            return Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))
+        }
+        if ["/readyz", "/startupz"].contains(where: { request.path.starts(with: $0.utf8) }) {
+            return unavailable
+        }
+        guard request.path.starts(with: "/peer/".utf8) else { return nil }
+        if gate.isProvenPeer(request, from: visitor), let envelope = try? Envelope(decoding: request.body) {
+            discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: envelope.cluster)
+        }
+        var response = unavailable
+        response.setField(PeerProbe.processHeader, discovery.process)
+        return response
+    }
+
+    private var unavailable: Response {
+        api.problem(
+            .noLeader,
+            detail: "this node is starting: its data directory is empty, and it looks for its cluster",
+            context: AnswerContext(revision: .zero))
+    }
+}

@@ -1,0 +1,109 @@
+import Primitives
+import Testing
+
+@testable import NodeRuntime
+
+@Suite struct StartPlannerTests {
+    private static func url(_ name: String) -> String { "http://\(name):1" }
+
+    private func configuration(_ name: String, cluster: [String]? = nil, join: [String] = [])
+        -> NodeConfiguration
+    {
+        var configuration = NodeConfiguration(
+            name: name, listen: ":1", dataDirectory: "/d",
+            members: (cluster ?? [name]).map { ($0, Self.url($0)) })
+        configuration.joinURLs = join.map(Self.url)
+        return configuration
+    }
+
+    private func view(of node: String, _ members: [String: UInt64], cluster: ClusterID = ClusterID(7))
+        -> ClusterView
+    {
+        ClusterView(
+            node: node, cluster: cluster, clusterName: "parley",
+            members: members.map { .init(id: NodeID($0.value), name: $0.key, url: Self.url($0.key)) },
+            isCurrent: true)
+    }
+
+    private func plan(
+        _ configuration: NodeConfiguration, _ views: [ClusterView], callers: [String] = [],
+        others: ProbeResult = .unreachable("refused")
+    ) throws -> StartPlan {
+        let cluster = try views.first?.cluster ?? Roster(configuration).cluster
+        let callers = callers.map { Seed(url: Self.url($0), source: .caller(cluster)) }
+        return try StartPlanner(configuration).plan(callers: callers) { url in
+            views.first { Self.url($0.node) == url }.map { .view($0) } ?? others
+        }
+    }
+
+    private func waits(_ plan: StartPlan) -> Bool { if case .wait = plan { true } else { false } }
+
+    @Test func `without a running cluster only founders start`() throws {
+        #expect(try plan(configuration("a"), []) == .asConfigured)
+        #expect(try plan(configuration("a", join: ["a"]), []) == .asConfigured)
+        #expect(try plan(configuration("a", cluster: ["a", "b"], join: ["b"]), []) == .asConfigured)
+        #expect(waits(try plan(configuration("a", join: ["a", "b"]), [])))
+    }
+
+    @Test func `a founder keeps its first id for as long as the cluster does`() throws {
+        let founder = configuration("a", cluster: ["a", "b"])
+        let cluster = try Roster(founder).cluster
+        #expect(try plan(founder, [view(of: "b", ["a": 1, "b": 2], cluster: cluster)]) == .asConfigured)
+        #expect(try plan(founder, [view(of: "b", [:], cluster: cluster)]) == .asConfigured)
+        #expect(
+            try plan(founder, [view(of: "b", ["a": 3, "b": 2], cluster: cluster)])
+                == .rejoin(as: NodeID(3), from: Self.url("b")))
+        #expect(
+            try plan(founder, [view(of: "b", ["b": 2], cluster: cluster)])
+                == .join(through: [Self.url("b")], replacing: nil))
+    }
+
+    @Test func `a caller is enough to rejoin, but never to join`() throws {
+        let rejoin = StartPlan.rejoin(as: NodeID(4), from: Self.url("c"))
+        for node in [configuration("a"), configuration("a", join: ["gone"])] {
+            #expect(try plan(node, [view(of: "c", ["a": 4, "c": 5])], callers: ["c"]) == rejoin)
+        }
+        #expect(try plan(configuration("a"), [view(of: "c", ["c": 5])], callers: ["c"]) == .asConfigured)
+    }
+
+    @Test func `a sole founder does not bootstrap while its cluster calls`() throws {
+        var leaderless = view(of: "b", ["a": 1, "b": 2])
+        leaderless.isCurrent = false
+        #expect(waits(try plan(configuration("a"), [leaderless], callers: ["b"])))
+        #expect(waits(try plan(configuration("a"), [], callers: ["b"], others: .unsupported)))
+    }
+
+    @Test func `another cluster at a listed address is ignored`() throws {
+        let founder = configuration("a", cluster: ["a", "b"])
+        var other = view(of: "b", ["a": 1, "b": 2])
+        other.clusterName = "staging"
+        #expect(try plan(founder, [other]) == .asConfigured)
+        #expect(try plan(configuration("a"), [other], callers: ["b"]) == .asConfigured)
+        #expect(try plan(founder, [], others: .view(view(of: "x", ["x": 1]))) == .asConfigured)
+    }
+
+    @Test func `a member's id is not taken over from another address`() throws {
+        let node = configuration("a", join: ["b"])
+        var cluster = view(of: "b", ["b": 2])
+        cluster.members.append(.init(id: NodeID(3), name: "a", url: Self.url("elsewhere")))
+        let through = [Self.url("b")]
+        #expect(try plan(node, [cluster]) == .join(through: through, replacing: "a"))
+        #expect(
+            try plan(node, [cluster], others: .view(view(of: "a", [:])))
+                == .join(through: through, replacing: nil))
+        #expect(try plan(node, [cluster], others: .ownProcess) == .rejoin(as: NodeID(3), from: through[0]))
+    }
+
+    @Test func `an earlier release is asked for admission`() throws {
+        #expect(
+            try plan(configuration("a", join: ["b"]), [], others: .unsupported)
+                == .join(through: [Self.url("b")], replacing: nil))
+    }
+
+    @Test func `a view survives its encoding`() {
+        var view = view(of: "b", ["a": 1, "b": .max], cluster: ClusterID(.max))
+        (view.appliedIndex, view.checkpointIndex, view.checkpointTerm) = (LogIndex(9), LogIndex(8), Term(2))
+        #expect(ClusterView(decoding: view.encode()) == view)
+        #expect(ClusterView(decoding: Array(#"{"code":"no_such_route"}"#.utf8)) == nil)
+    }
+}
