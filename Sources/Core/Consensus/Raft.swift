@@ -136,6 +136,9 @@ public struct Raft: Sendable {
         assertInvariants()
     }
 
+    /// Makes the next flush write the commit index, even if nothing else has changed.
+    public mutating func persistCommit() { durability.noteHardState() }
+
     /// Ends the owner's turn: one persist for all that was appended in it, what there is to replicate, a read
     /// round, and news of the commit index.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {

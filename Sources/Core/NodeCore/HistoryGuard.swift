@@ -9,6 +9,8 @@ public import Wire
 public struct HistoryGuard: Sendable {
     /// The members that were last seen with another history.
     public fileprivate(set) var foreignPeers: [NodeID] = []
+    /// The one of them that leads its history, while this node has no leader.
+    fileprivate var foreignLeader: NodeID?
     /// A node of another history that counts this sole voter as a member of its cluster.
     ///
     /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
@@ -24,11 +26,13 @@ extension Node {
             return takeOutOfService(.claimedByOtherHistory, at: now, wall: wall)
         }
         guard outOfService == nil || outOfService == .foreignHistory else { return }
-        let voters = replica.raft.configuration.voters
+        let (voters, foreign) = (replica.raft.configuration.voters, historyGuard.foreignPeers)
         // With a leader, the foreign messages come from another cluster that has reused an address.
+        let hasLeader = replica.raft.leader != nil
+        if hasLeader { historyGuard.foreignLeader = nil }
         let isOutvoted =
-            replica.raft.leader == nil
-            && 2 * voters.count(where: historyGuard.foreignPeers.contains) > voters.count
+            historyGuard.foreignLeader != nil
+            || (!hasLeader && 2 * voters.count(where: foreign.contains) > voters.count)
         outOfService = isOutvoted ? .foreignHistory : nil
     }
 
@@ -44,6 +48,7 @@ extension Node {
         guard isForeign(stamp, isClaim: isClaim), !isPlanted(.acceptsForeignHistory) else { return false }
         // A restore is deliberate: what is left of the old cluster can't stop it, unless that still works.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
+        if isLeader, linkPlace(peer) != nil { historyGuard.foreignLeader = peer }
         noteForeignHistory(of: peer)
         return true
     }
@@ -56,7 +61,9 @@ extension Node {
 
     /// Records that a peer has accepted this node's history, or is no member any more.
     mutating func clearForeignHistory(of peer: NodeID) {
-        if !historyGuard.foreignPeers.isEmpty { historyGuard.foreignPeers.removeAll { $0 == peer } }
+        guard !historyGuard.foreignPeers.isEmpty else { return }
+        historyGuard.foreignPeers.removeAll { $0 == peer }
+        if historyGuard.foreignLeader == peer { historyGuard.foreignLeader = nil }
     }
 
     /// Whether consensus may see a batch. A batch can be unsafe without proving another history: it is then

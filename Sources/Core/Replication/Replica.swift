@@ -245,13 +245,15 @@ public struct Replica: Sendable {
         submitWaiting(at: now, into: &effects)
         driveTimers(at: now, wall: wall)
         driveFreeing(at: now, wall: wall)
-        if keyspace.history.id == nil { identifyHistory(at: now, wall: wall) }
+        let lacksIdentity = keyspace.history.id == nil
+        if lacksIdentity { identifyHistory(at: now, wall: wall) }
         propose(at: now, into: &effects)
         forward(into: &effects)
         startReadRound(at: now, into: &effects)
         raft.flush(at: now, into: &raftEffects)
         carryOut(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
+        if lacksIdentity, keyspace.history.id != nil { persistIdentity(at: now, into: &effects) }
         if !keyspace.isHistoryComplete, now >= nextHistory {
             keyspace.continueHistory(limits.changesPerTurn)
             nextHistory = now + limits.historyPause

@@ -20,7 +20,7 @@ struct DiscoveryWatch {
 
 extension NodeLoop {
     /// Whether the node has neither a log entry nor a vote, so that it loses nothing by starting again.
-    var isBlank: Bool { entitlement.founding != nil && node.replica.raft.lastIndex == .zero }
+    var isBlank: Bool { entitlement.standing?.hasVote == false && node.replica.raft.lastIndex == .zero }
 
     /// Responds to `GET /peer/cluster`.
     func describeCluster(_ request: Request, on connection: ConnectionID) {
