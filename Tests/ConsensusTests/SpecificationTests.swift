@@ -13,6 +13,8 @@ import Testing
             var run = FaultyRun(seed: seed)
             run.run()
             Self.depose(in: run.cluster)
+            if let leader = run.cluster.leader { run.cluster.post(.outOfService, to: leader.id) }
+            run.cluster.run(for: .seconds(1))
             seen.formUnion(run.cluster.steps)
         }
         #expect(seen.subtracting(stated).isEmpty, "taken, but not stated")

@@ -157,6 +157,7 @@ final class ScenarioRunner {
         case .committedElsewhere(let position): "hears that \(position) is committed"
         case .forgetful(let node): "\(node) knows that it has forgotten something"
         case .overtaken: "its line can't carry what is written"
+        case .outOfService: "it is taken out of service"
         case .hampered(let isHampered): isHampered ? "the disk fails it" : "the disk is well again"
         }
     }

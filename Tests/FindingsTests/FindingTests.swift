@@ -122,6 +122,10 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
         (members { $0.peers[0].lostDatagrams = minute }, [.datagramsLost]),
         // A short silence may be chance.
         (members { $0.peers[0].answer = .none }, []),
+        (
+            OutOfServiceFigures(code: "node_diverged", reason: "it differs", advice: "wipe", directory: "/d"),
+            [.nodeDiverged]
+        ),
         (members { gone(&$0.peers[0], .none) }, [.nodeSilent]),
         (members { gone(&$0.peers[0], .stranger) }, [.wrongNode]),
         (members { gone(&$0.peers[0], .unreachable("refused")) }, [.nodeDown]),

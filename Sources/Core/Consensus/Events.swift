@@ -53,6 +53,8 @@ public enum Event: Sendable, Equatable {
     case hampered(Bool)
     /// This leader's line can't carry what is written.
     case overtaken
+    /// The node's state can't be trusted: it steps down and never campaigns again, but still votes.
+    case outOfService
 }
 
 /// What a ``Raft`` asks of its owner, to be carried out in the order given.
@@ -232,6 +234,8 @@ public struct Transition: Sendable, Equatable {
         case heirLacks(NodeID)
         /// The node is no voter any more.
         case removed
+        /// The leader was taken out of service.
+        case outOfService
 
         /// The cause, whoever brought it about.
         public var cause: Cause {
@@ -249,6 +253,7 @@ public struct Transition: Sendable, Equatable {
             case .transfer: .transfer
             case .heirLacks: .heirLacks
             case .removed: .removed
+            case .outOfService: .outOfService
             }
         }
 
@@ -268,6 +273,7 @@ public struct Transition: Sendable, Equatable {
             case .transfer(let leader): "leadership handed over by \(leader)"
             case .heirLacks(let heir): "\(heir) should take over, but holds less"
             case .removed: "no longer a voter"
+            case .outOfService: "taken out of service"
             }
         }
     }

@@ -7,6 +7,7 @@ extension Raft {
     /// lacks what is committed.
     var isPromotable: Bool {
         (configuration.isVoter(id) || mayBeNeeded) && !abstains && log.last.isAtLeastAsUpToDate(as: floor)
+            && !isOutOfService
     }
 
     /// Whether the entry that takes the node's vote may need it to be committed. Thesis 4.2.2: "a server that

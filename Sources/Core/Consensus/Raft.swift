@@ -42,6 +42,8 @@ public struct Raft: Sendable {
     public internal(set) var abstains: Bool
     /// Whether the disk keeps the node from its part, see ``Event/hampered(_:)``.
     public internal(set) var isHampered = false
+    /// Whether the node never leads again, see ``Event/outOfService``.
+    public internal(set) var isOutOfService = false
     /// Until when the node does not leave its office for a better line, since it has done so, nor hurries to
     /// have it back.
     var staysUntil = Instant.zero
@@ -129,6 +131,7 @@ public struct Raft: Sendable {
             if position.isAtLeastAsUpToDate(as: floor) { floor = position }
         case .hampered(let isHampered): hampered(isHampered, at: now, into: &effects)
         case .overtaken: overtaken(at: now, into: &effects)
+        case .outOfService: leaveService(at: now, into: &effects)
         }
         assertInvariants()
     }

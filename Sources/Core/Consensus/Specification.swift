@@ -46,6 +46,7 @@ extension Transition {
         case transfer
         case heirLacks = "heir_lacks"
         case removed
+        case outOfService = "out_of_service"
 
         /// What has to be so.
         public var condition: String {
@@ -63,6 +64,7 @@ extension Transition {
             case .transfer: "the leader handed leadership over to this node"
             case .heirLacks: "whoever should take over lacks what this node holds"
             case .removed: "a committed configuration has this node as no voter"
+            case .outOfService: "the node's state can't be trusted"
             }
         }
 
@@ -76,7 +78,7 @@ extension Transition {
             case .electionWon: [.init(.candidate, .leader)]
             case .electionLost: [.init(.candidate, .follower)]
             case .laterTerm, .leaderFound: Self.steps(from: Role.allCases, to: .follower)
-            case .quorumLost, .removed: [.init(.leader, .follower)]
+            case .quorumLost, .removed, .outOfService: [.init(.leader, .follower)]
             case .transfer: [.init(.follower, .candidate)]
             }
         }

@@ -22,6 +22,7 @@ package struct Finding: Sendable, Equatable {
     package enum Code: String, Sendable, CaseIterable {
         case noQuorum = "no_quorum"
         case noLeader = "no_leader"
+        case nodeDiverged = "node_diverged"
         case diskFull = "disk_full"
         case memoryFull = "memory_full"
         case diskStalled = "disk_stalled"

@@ -38,6 +38,8 @@ public struct Node: Sendable {
     /// Whether another member has said that this node belongs to the cluster no more. It takes no part in
     /// anything from then on, whatever it finds out about its vote.
     public internal(set) var isRemoved = false
+    /// Why the node serves no clients and does not lead; nil while it is in service.
+    public internal(set) var outOfService: OutOfService?
 
     /// What a node does that has lost its disk.
     var rejoining: Rejoining?

@@ -230,6 +230,8 @@ public struct Replica: Sendable {
         case .removed(let peer):
             stepRaft(.forgetful(peer), at: now, into: &effects)
             sweep(at: .never, into: &effects)
+        case .outOfService:
+            stepRaft(.outOfService, at: now, into: &effects)
         }
     }
 

@@ -92,6 +92,8 @@ public enum ReplicaEvent: Sendable {
     case forgetful(NodeID)
     /// A peer says that this node belongs to the cluster no more: nobody waits here for anything.
     case removed(by: NodeID)
+    /// The node must not lead any more: see ``Consensus/Event/outOfService``.
+    case outOfService
 }
 
 /// What a ``Replica`` asks of its owner, to be carried out in the order given.

@@ -32,6 +32,11 @@ extension ProblemCode {
             cause: "The node is stopping.",
             remedy: "Use another node.", example: "curl $P/readyz"),
         entry(
+            .outOfService, "out_of_service", 503, "Out of service", retry: .safe,
+            cause: "The node's data differ from the cluster's, so it serves only diagnostics.",
+            remedy: "Use another node. The detail and parley doctor say how to repair this one.",
+            example: "(a replica that has diverged)"),
+        entry(
             .overloaded, "overloaded", 503, "Overloaded", retry: .safe,
             cause: "A bounded queue of the node is full; the request was not taken in.",
             remedy: "Try again after Retry-After, with fewer requests at a time.",

@@ -187,6 +187,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case tooStale
     /// The node is stopping.
     case shuttingDown
+    /// The node's data can't be trusted.
+    case outOfService
     /// A bounded queue of the node is full.
     case overloaded
     /// The disk has too little room.

@@ -37,6 +37,14 @@ groups:
           summary: "{{ $labels.instance }} has known no leader for a minute."
           impact: Through this node nothing can be written, and only stale reads are answered.
           action: "Ask each node: curl $P/readyz?verbose. See /help/trouble."
+      - alert: ParleyOutOfService
+        expr: parley_out_of_service == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is out of service, because its data differ from the cluster's."
+          impact: It rejects client requests, and may have returned wrong data before. It takes no backups.
+          action: parley doctor gives the reason. Stop the node, move its data directory aside, and start it again.
       - alert: ParleyNoTolerance
         expr: parley_fault_tolerance == 0 and parley_voters > 2
         for: 3m

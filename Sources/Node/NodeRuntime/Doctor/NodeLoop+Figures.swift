@@ -22,7 +22,7 @@ extension NodeLoop {
     func diagnose() -> Diagnosis {
         if let diagnosis = doctor.diagnosis, now < diagnosis.until { return diagnosis.found }
         let witness = witness
-        let figures = machineFigures() + clusterFigures() + lineFigures()
+        let figures = machineFigures() + clusterFigures() + lineFigures() + serviceFigures
         let shared = SharedFigures(keyspace: node.replica.keyspace, time: wall)
         let found = Diagnosis(
             own: figures.flatMap { $0.findings(by: witness) },

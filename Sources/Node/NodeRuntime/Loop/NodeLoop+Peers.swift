@@ -273,6 +273,7 @@ extension NodeLoop {
 
     /// A peer asks for a part of a checkpoint.
     private func servePart(_ request: Request, name: String, _ connection: ConnectionID) {
+        if let outOfService { return refusePeer(connection, .outOfService, outOfService.reason) }
         let parts = name.split(separator: "-")
         guard parts.count == 2, let index = UInt64(parts[0]), let term = UInt64(parts[1]) else {
             return refusePeer(connection, .badRequest, "a snapshot is named {index}-{term}")

@@ -164,6 +164,8 @@ final class NodeLoop {
     /// Why a move of leadership failed, while those who wait for it are told.
     var failedTransfer: String?
     var drain: Drain?
+    /// Why clients are rejected; follows `node.outOfService` at the end of a turn.
+    var outOfService: OutOfService?
     var failure: String?
 
     init(
@@ -312,8 +314,8 @@ final class NodeLoop {
         if !entitlement.isSettled { progressEntitlement() }
         if levelDeadline <= now { progressLevel() }
         if foundingDeadline <= now { foundMembers() }
-        if backupClock != nil { progressKeptBackups() }
-        if keptChanges != nil { progressKeptChanges() }
+        if backupClock != nil, outOfService == nil { progressKeptBackups() }
+        if keptChanges != nil, outOfService == nil { progressKeptChanges() }
         if Self.deadline(of: &node) <= now { step(.timeout) }
         endTurn()
         progressDrain()
@@ -350,6 +352,7 @@ final class NodeLoop {
         if !departed.isEmpty { sayGoodbye() }
         for place in effects.indices { carryOut(effects[place]) }
         effects.removeAll(keepingCapacity: true)
+        if let reason = node.outOfService { stayOutOfService(reason) }
         if loggedTold != nil { reachForCuts() }
         if metrics.isTimingCommit { metrics.committed(node.replica.raft.commit, at: now) }
         if !writeTimes.isEmpty { writeTimes.noteCommit(node.replica.raft.commit, at: turnEnd) }

@@ -37,6 +37,8 @@ extension NodeLoop {
             refusal.closes = true
             return answer(connection, refusal)
         }
+        // Before authentication, which depends on the state too.
+        if rejectsOutOfService(plan, on: connection) { return }
         callers[connection] = nil
         if node.replica.keyspace.access.isFounded {
             if let route, !admitsAgain(request, plan, route, on: connection),

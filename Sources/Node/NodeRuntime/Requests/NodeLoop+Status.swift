@@ -20,6 +20,7 @@ extension NodeLoop {
             inboxDepth: inboxes[configuration.name].messages.count,
             faults: faults?.status(roster, at: now, wall: wall))
         status.memoryBytes = room.used
+        status.checks.insert(serviceCheck, at: 1)
         status.memoryLimit = room.budget.limit
         status.holdingLevelBack = holdingLevelBack
         gate.ask(forUsers: node.replica.keyspace.access.isEnabled)

@@ -15,6 +15,7 @@ final class RequestUnderWay {
     var id: RequestID?
     /// Whether its answer has begun, or its client is gone.
     fileprivate(set) var hasEnded = false
+    fileprivate var generation: UInt32 = 0
 
     init(asked: AuditedRequest, visitor: Visitor, began: Instant) {
         (self.asked, self.visitor, self.began) = (asked, visitor, began)
@@ -39,7 +40,15 @@ struct RequestsUnderWay {
     mutating func begin(_ request: RequestUnderWay, on connection: ConnectionID) {
         let slot = Int(connection.slot)
         while bySlot.count <= slot { bySlot.append(nil) }
+        request.generation = connection.generation
         bySlot[slot] = request
+    }
+
+    /// The last request of each slot, with its connection, which may be closed by now.
+    var all: [(ConnectionID, RequestUnderWay)] {
+        bySlot.enumerated().compactMap { slot, request in
+            request.map { (ConnectionID(slot: UInt32(slot), generation: $0.generation), $0) }
+        }
     }
 
     /// Notes who sent a request.

@@ -35,6 +35,7 @@ struct NodeMetrics {
     private let expiredLeases: Metrics.Counter
     private let late: Metrics.Gauge
     private let certificateEnd: Metrics.Gauge
+    private let outOfService: Metrics.Gauge
     private var status: StatusMetrics
     private let watches: WatchMetrics
     private let gossip: GossipMetrics
@@ -107,6 +108,8 @@ struct NodeMetrics {
         certificateEnd = metrics.gauge(
             "parley_certificate_end_timestamp_seconds",
             help: "When the node's certificate ends, in seconds since 1970; 0 if it has none.")
+        outOfService = metrics.gauge(
+            "parley_out_of_service", help: "1 if the node rejects clients until an operator acts.")
         watches = WatchMetrics(&metrics)
         gossip = GossipMetrics(&metrics)
         clock = ClockMetrics(&metrics)
@@ -122,6 +125,9 @@ struct NodeMetrics {
     }
 
     private static let usual: Set<String> = ["/kv/{key...}", "/txn"]
+
+    /// Records whether the node is out of service.
+    mutating func note(_ reason: OutOfService?) { metrics.set(outOfService, to: reason == nil ? 0 : 1) }
 
     /// Notes what the node thinks of the others.
     mutating func note(_ status: GossipStatus) { gossip.set(status, in: &metrics) }

@@ -1,0 +1,24 @@
+/// A node that has stopped serving clients.
+package struct OutOfServiceFigures: Judged {
+    private let code: String
+    private let reason: String
+    private let advice: String
+    private let directory: String
+
+    /// `code` is that of the finding, and `directory` the node's data directory.
+    package init(code: String, reason: String, advice: String, directory: String) {
+        (self.code, self.reason, self.advice, self.directory) = (code, reason, advice, directory)
+    }
+
+    package func findings(by witness: Witness) -> [Finding] {
+        var path = directory
+        while path.count > 1, path.hasSuffix("/") { path.removeLast() }
+        var finding = Finding(
+            .nodeDiverged, .critical, "\(witness.node) is out of service: \(reason); \(advice).",
+            on: [witness.node], [Fact("data_directory", directory)],
+            effect: "It rejects client requests with 503 and does not lead. Its data are kept.",
+            next: "mv \(quoted(path)) \(quoted(path + ".old"))  # on \(witness.node), while it is stopped")
+        finding.code = code
+        return [finding]
+    }
+}
