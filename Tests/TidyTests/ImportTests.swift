@@ -124,7 +124,8 @@ private let onlyIn: [String: [String: Set<String>]] = [
         ],
         // Who may ask what is decided on the node's thread, by what another one has read.
         "Synchronization": [
-            "Discovery.swift", "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift",
+            "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift", "DigestJob.swift",
+            "Discovery.swift",
         ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
         "Curl": ["Bucket.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift"],
