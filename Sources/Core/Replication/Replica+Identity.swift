@@ -35,13 +35,6 @@ extension Replica {
         propose(.act(AnyAction(action)), wall: wall, first: true)
     }
 
-    /// Writes the commit index now instead of with the next entry, so that a restart finds the identity.
-    mutating func persistIdentity(at now: Instant, into effects: inout [ReplicaEffect]) {
-        raft.persistCommit()
-        raft.flush(at: now, into: &raftEffects)
-        carryOut(at: now, into: &effects)
-    }
-
     /// The identity that a leader or candidate has in its log but has not applied yet. Peers that have
     /// applied it recognise the node by this.
     public mutating func unappliedIdentity() -> HistoryID? {

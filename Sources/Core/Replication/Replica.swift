@@ -257,7 +257,12 @@ public struct Replica: Sendable {
         raft.flush(at: now, into: &raftEffects)
         carryOut(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
-        if lacksIdentity, keyspace.history.id != nil { persistIdentity(at: now, into: &effects) }
+        if lacksIdentity, keyspace.history.id != nil {
+            // Now instead of with the next entry, so that a restart finds the identity.
+            raft.persistCommit()
+            raft.flush(at: now, into: &raftEffects)
+            carryOut(at: now, into: &effects)
+        }
         if !keyspace.isHistoryComplete, now >= nextHistory {
             keyspace.continueHistory(limits.changesPerTurn)
             nextHistory = now + limits.historyPause
