@@ -146,7 +146,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         let place = folder.path + "/away"
         try Files.makeFolder(place)
         let box = Reported()
-        let file = try AuditFile(AuditLog(path: place + "/audit"), api) { box.add($0) }
+        let file = try AuditFile(AuditLog(path: place + "/audit"), api) { box.add("\($0)") }
         unlink(place + "/audit")
         rmdir(place)
         file.post([record("/kv/a"), record("/kv/b")])

@@ -37,6 +37,8 @@ public struct NodeReport: Sendable {
     public var commitIndex: UInt64?
     /// `ok`, `degraded` or `no_quorum`.
     public var health: String?
+    /// Why it has no quorum, with the members that it cannot reach; nil if it has one.
+    public var quorumFailure: String?
     /// How long its answer took.
     public var elapsed: Instant.Span
 }
@@ -137,7 +139,8 @@ extension ClusterClient {
             if let name = answer.field("parley-node") { node.name = name }
             node.report = NodeReport(
                 term: json.number("term"), leader: json.text("leader"), revision: json.number("revision"),
-                commitIndex: json.number("commit_index"), health: json.text("health"), elapsed: elapsed)
+                commitIndex: json.number("commit_index"), health: json.text("health"),
+                quorumFailure: json.text("quorum_failure"), elapsed: elapsed)
         }
     }
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Commands
 import Console
+import Platform
 import Primitives
 
 /// The program and its subcommands.
@@ -34,7 +35,7 @@ struct Parley: ParsableCommand {
             CommandGroup(
                 name: "Nodes",
                 subcommands: [
-                    Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, Recover.self,
+                    Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, RecoverCommand.self,
                 ])
         ]
             + clientCommands)
@@ -42,5 +43,9 @@ struct Parley: ParsableCommand {
 
 @main
 enum Main {
-    static func main() { Program.main(Parley.self) }
+    static func main() {
+        // Before the arguments are parsed, which takes long enough for a signal to arrive.
+        if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
+        Program.main(Parley.self)
+    }
 }

@@ -10,7 +10,7 @@ public struct SignalSource: ~Copyable, Sendable {
         case terminate
         /// SIGINT, from a terminal.
         case interrupt
-        /// SIGHUP, from a terminal that goes away.
+        /// SIGHUP, from a terminal that goes away, or as a request to a node to reload its files.
         case hangUp
         /// SIGCHLD: a process that this one started has ended.
         case childEnded
@@ -43,6 +43,16 @@ public struct SignalSource: ~Copyable, Sendable {
     public func next() -> Signal? {
         let number = parley_next_signal(descriptor.number)
         return Signal.allCases.first { $0.number == number }
+    }
+
+    /// Keeps SIGHUP pending until a source collects it, and records the path of standard error for the
+    /// reload. A node calls it first, so that log rotation cannot end it while it starts or joins.
+    public static func deferHangUp() {
+        var set = sigset_t()
+        sigemptyset(&set)
+        sigaddset(&set, SIGHUP)
+        pthread_sigmask(SIG_BLOCK, &set, nil)
+        _ = RedirectedOutput.standardError
     }
 
     /// Makes writes to a closed connection fail with `EPIPE` instead of ending the process.

@@ -46,14 +46,15 @@ public final class ServerSecrets: Sendable {
     public var asksClients: Bool { files.clientAuthorities != nil }
 
     /// Takes up what has changed. True: something has; an error: what was there before goes on.
-    public func refresh() throws(TLSError) -> Bool {
+    public func refresh(force: Bool = false) throws(TLSError) -> Bool {
         let marks = files.all.map(FileMark.init)
-        guard seen.withLock({ $0 != marks }) else { return false }
+        let hasChanged = seen.withLock { $0 != marks }
+        guard hasChanged || force else { return false }
         // Certificate and key are two files: while they don't fit, the next look finds them again.
         let context = try Context(files)
         seen.withLock { $0 = marks }
         current.withLock { $0 = context }
-        return true
+        return hasChanged
     }
 }
 

@@ -15,7 +15,7 @@ extension ProblemCode {
             example: "curl -X PUT '$P/kv/a?ttl=30s' -d 1"),
         entry(
             .noLeader, "no_leader", 503, "No leader", retry: .safe,
-            cause: "No leader was found in time; an election may be under way.",
+            cause: "No leader was found in time. If the node lacks a quorum, its /readyz says so.",
             remedy: "Try again after Retry-After; reads with consistency=stale are answered.",
             example: "curl $P/leader"),
         entry(

@@ -42,8 +42,7 @@ private struct AskedMember: Fielded {
 
 extension RouteEntry {
     static let memberChanges: [RouteEntry] = [
-        write("addMember", .post, "/members", .admin(.cluster), told: { told($0, status: 201) }) {
-            api, asked throws(Problem) in
+        change("addMember", .post, "/members") { api, asked throws(Problem) in
             let member = try read(AskedMember { $0.isNew = true }, asked, api)
             guard member.url != nil else {
                 throw Problem.invalid("peer_url", "is where the other nodes reach the new one")
@@ -52,25 +51,21 @@ extension RouteEntry {
             guard let old = member.replaces else { return ChangeMembers { $0.wishes = [wish] } }
             return ChangeMembers { $0.wishes = [leaving(old), wish] }
         },
-        write("changeMember", .patch, "/members/{name}", .admin(.cluster), told: { told($0) }) {
-            api, asked throws(Problem) in
+        change("changeMember", .patch, "/members/{name}") { api, asked throws(Problem) in
             let wish = try read(AskedMember(), asked, api).wish(.known)
             return ChangeMembers { $0.wishes = [wish] }
         },
-        write("removeMember", .delete, "/members/{name}", .admin(.cluster), told: { told($0) }) {
-            api, asked throws(Problem) in
+        change("removeMember", .delete, "/members/{name}") { api, asked throws(Problem) in
             let name = try api.thing("member", asked)
             return ChangeMembers { $0.wishes = [leaving(name)] }
         },
         turn("promoteMember", "/members/{name}/promote", .voter),
         turn("demoteMember", "/members/{name}/demote", .learner),
         RouteEntry(
-            "setMembers", .put, "/members", .admin(.cluster), [.dryRun] + Parameter.routing
+            "setMembers", .put, "/members", .admin(.cluster), [.dryRun, .wait] + Parameter.routing
         ) { api, asked throws(Problem) in
             let (change, isDryRun) = try readAll(asked, api)
-            guard isDryRun else {
-                return .write(try plan(change, .post, asked, api, mayHold: false) { told($0) })
-            }
+            guard isDryRun else { return try plan(change, asked, api) }
             return .read(
                 ReadPlan(
                     target: .question(planned(change)), freshness: try api.freshness(asked.parameters),
@@ -78,12 +73,29 @@ extension RouteEntry {
         },
     ]
 
+    private static func change(
+        _ name: String, _ method: HTTP.Method, _ pattern: String,
+        _ read: @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> ChangeMembers
+    ) -> RouteEntry {
+        RouteEntry(name, method, pattern, .admin(.cluster), [.wait] + Parameter.routing) {
+            api, asked throws(Problem) in try plan(try read(api, asked), asked, api)
+        }
+    }
+
+    private static func plan(
+        _ change: ChangeMembers, _ asked: Asked, _ api: NativeAPI
+    ) throws(Problem) -> Plan {
+        var form = Self.form(of: change, status: nil)
+        form.membershipWait = try api.wait(asked.parameters)
+        return .write(try api.write(.operation(.act(change)), .act(form), asked))
+    }
+
     private static func leaving(_ name: String) -> MemberWish {
         MemberWish { ($0.name, $0.presence, $0.part) = (name, .known, .leaver) }
     }
 
     private static func turn(_ name: String, _ pattern: String, _ part: MemberPart) -> RouteEntry {
-        write(name, .post, pattern, .admin(.cluster), told: { told($0) }) { api, asked throws(Problem) in
+        change(name, .post, pattern) { api, asked throws(Problem) in
             let name = try api.thing("member", asked)
             return ChangeMembers {
                 $0.wishes = [MemberWish { ($0.name, $0.presence, $0.part) = (name, .known, part) }]
@@ -140,21 +152,40 @@ extension RouteEntry {
         return try member.wish(.either)
     }
 
-    /// The members that the request was about.
-    private static func told(_ reply: Reply<ChangeMembers>, status: Int = 200) -> Telling {
-        guard !reply.action.isWhole, let name = reply.action.wishes.last?.name,
-            let member = reply.given.all.last(where: { $0.name == name })
-        else {
-            return .json(status) { json in
-                json.name("members")
-                json.beginArray()
-                for member in reply.given.staying {
-                    json.beginObject(); write(member, to: &json); json.endObject()
+    /// Renders the members that the request was about, and how far the change is.
+    fileprivate static func form(of change: ChangeMembers, status: MembershipStatus?) -> ActionForm {
+        ActionForm { api, result, plan, context in
+            guard let list = result as? ClusterMembers else { return nil }
+            let code = change.wishes.last?.presence == .new ? 201 : 200
+            return api.answer(plan, status: code, revision: context.revision, context: context) { json in
+                if !change.isWhole, let name = change.wishes.last?.name,
+                    let member = list.all.last(where: { $0.name == name })
+                {
+                    write(member, to: &json)
+                } else {
+                    json.name("members")
+                    json.beginArray()
+                    for member in list.staying {
+                        json.beginObject(); write(member, to: &json); json.endObject()
+                    }
+                    json.endArray()
                 }
-                json.endArray()
+                if let status { write(status, to: &json) }
             }
         }
-        return .json(status) { write(member, to: &$0) }
+    }
+
+    private static func write(_ status: MembershipStatus, to json: inout JSONWriter) {
+        switch status {
+        case .committed: json.field("status", "committed")
+        case .pending(let members, let reason):
+            json.field("status", "pending")
+            json.field("waiting_for", members)
+            json.field("detail", reason)
+        case .superseded(let member):
+            json.field("status", "superseded")
+            json.field("detail", "a later request changed the role of \(member)")
+        }
     }
 
     private static func write(_ member: ClusterMember, to json: inout JSONWriter) {
@@ -191,6 +222,18 @@ extension RouteEntry {
                 json.field("may_fail_then", (after.count - 1) / 2)
             }
         }
+    }
+}
+
+extension WritePlan {
+    /// Returns the plan of a membership change with `status` added to its response.
+    package func reporting(_ status: MembershipStatus) -> WritePlan {
+        guard let change = membershipChange else { return self }
+        var plan = self
+        plan.form = .act(RouteEntry.form(of: change, status: status))
+        // A response without a body would look like success.
+        if status != .committed { plan.traits.flags.remove(.minimal) }
+        return plan
     }
 }
 

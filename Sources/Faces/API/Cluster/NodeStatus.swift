@@ -26,6 +26,8 @@ public struct NodeStatus: Sendable {
     public var votedFor: String?
     /// Who leads.
     public var leader: AnswerContext.Leader?
+    /// Why this node has no quorum; nil if it has one.
+    public var quorumFailure: String?
     /// Since when, as this node saw it.
     public var leaderSince: WallTime?
     /// How long the process has run.

@@ -173,6 +173,7 @@ extension NativeAPI {
         json.field("commit_index", status.commitIndex)
         json.field("quorum", status.quorum)
         json.field("health", status.clusterHealth.rawValue)
+        if let failure = status.quorumFailure { json.field("quorum_failure", failure) }
         json.field("fault_tolerance", status.faultTolerance)
         write(status.members, named: "members", to: &json)
     }
@@ -310,7 +311,7 @@ extension NodeStatus {
     }
 
     var clusterHealth: ClusterHealth {
-        if leader == nil || livingVoters < quorum { return .noQuorum }
+        if leader == nil || quorumFailure != nil || livingVoters < quorum { return .noQuorum }
         return members.allSatisfy { $0.health == .ok } ? .ok : .degraded
     }
 }

@@ -204,6 +204,8 @@ struct ActionForm: Sendable {
     let answer: @Sendable (NativeAPI, any ActionResult, WritePlan, AnswerContext) -> HTTP.Response?
     /// Whether the action is to be tried again while it gives nothing.
     var repeats: RepeatPlan?
+    /// The `wait` parameter of a membership change.
+    var membershipWait: Instant.Span?
 
     init(
         answer: @escaping @Sendable (NativeAPI, any ActionResult, WritePlan, AnswerContext) -> HTTP.Response?

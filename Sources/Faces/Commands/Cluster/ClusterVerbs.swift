@@ -45,6 +45,9 @@ struct StatusCommand: ParsableCommand {
             ])
         }
         Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
+        for node in nodes {
+            if let failure = node.report?.quorumFailure { Terminal.line("\(node.name): \(failure)") }
+        }
     }
 
     private func state(_ name: String, _ report: NodeReport) -> String {
@@ -77,6 +80,7 @@ struct StatusCommand: ParsableCommand {
         if let revision = report.revision { writer.field("revision", revision) }
         if let index = report.commitIndex { writer.field("commit_index", index) }
         if let health = report.health { writer.field("health", health) }
+        if let failure = report.quorumFailure { writer.field("quorum_failure", failure) }
         writer.field("answered_in_us", report.elapsed.microseconds)
     }
 }

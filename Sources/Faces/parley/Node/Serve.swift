@@ -17,7 +17,8 @@ struct Serve: ParsableCommand {
 
             SIGTERM or Ctrl-C stops the node: it hands over leadership, finishes what is \
             under way and exits with 0. A node that can not start, or can not go on, says \
-            why in one line and exits with 1; a wrong option exits with 2.
+            why in one line and exits with 1; a wrong option exits with 2. SIGHUP reloads \
+            certificates and keys and reopens log files.
 
             A cluster of one node:
               parley serve --name n1 --data-dir ./n1

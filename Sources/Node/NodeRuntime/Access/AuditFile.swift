@@ -24,9 +24,14 @@ public struct AuditLog: Sendable {
 
 /// The way to the file.
 final class AuditFile: Sendable {
+    fileprivate enum Command: Sendable {
+        case write(AuditRecord)
+        case reopen, stop
+    }
+
     /// What the node and the thread share.
     fileprivate final class Queue: Sendable {
-        let records: Mailbox<AuditRecord?>
+        let records: Mailbox<Command>
         /// How many records the file has not taken.
         let lost = Atomic<UInt64>(0)
         let hasEnded = Atomic<Bool>(false)
@@ -39,7 +44,7 @@ final class AuditFile: Sendable {
     /// Opens the file, or says why that can't be. `report` is told when it can't be written to later.
     init(
         _ log: AuditLog, _ api: NativeAPI, capacity: Int = 16_384,
-        report: @escaping @Sendable (String) -> Void
+        report: @escaping @Sendable (NodeNews) -> Void
     ) throws(StartError) {
         do throws(SystemError) {
             let file = try OpenAuditFile(log.path)
@@ -57,14 +62,17 @@ final class AuditFile: Sendable {
 
     /// Has records written, or counts those for which there is no room.
     func post(_ records: [AuditRecord]) {
-        let taken = queue.records.post(contentsOf: records.lazy.map { Optional($0) })
+        let taken = queue.records.post(contentsOf: records.lazy.map { Command.write($0) })
         if taken < records.count { queue.lost.add(UInt64(records.count - taken), ordering: .relaxed) }
     }
+
+    /// Opens the path again after log rotation. If the queue is full, the next write does that.
+    func reopen() { _ = queue.records.post(.reopen) }
 
     /// Writes what there is, but no longer than a second.
     func stop() {
         let end = Clock.now() + .seconds(1)
-        while !queue.records.post(nil), Clock.now() < end { usleep(1_000) }
+        while !queue.records.post(.stop), Clock.now() < end { usleep(1_000) }
         while !queue.hasEnded.load(ordering: .acquiring), Clock.now() < end { usleep(1_000) }
     }
 }
@@ -97,10 +105,10 @@ private struct OpenAuditFile: ~Copyable {
         self.file = file
     }
 
-    /// Whether the path still leads to it: it may have been taken away.
+    /// Whether the path still leads to it as it was written: it may have been moved or truncated.
     func isAt(_ path: String) -> Bool {
         var status = stat()
-        return stat(path, &status) == 0 && status.st_ino == inode
+        return stat(path, &status) == 0 && status.st_ino == inode && Int64(status.st_size) == size
     }
 }
 
@@ -112,7 +120,7 @@ private struct AuditWriter: ~Copyable {
     let log: AuditLog
     let api: NativeAPI
     let queue: AuditFile.Queue
-    let report: @Sendable (String) -> Void
+    let report: @Sendable (NodeNews) -> Void
     private var file: OpenAuditFile?
     private var lines: [UInt8] = []
     private var lineCount: UInt64 = 0
@@ -121,8 +129,8 @@ private struct AuditWriter: ~Copyable {
     private var hasFailed = false
 
     init(
-        log: AuditLog, api: NativeAPI, queue: AuditFile.Queue, report: @escaping @Sendable (String) -> Void,
-        file: consuming OpenAuditFile
+        log: AuditLog, api: NativeAPI, queue: AuditFile.Queue,
+        report: @escaping @Sendable (NodeNews) -> Void, file: consuming OpenAuditFile
     ) {
         (self.log, self.api, self.queue, self.report) = (log, api, queue, report)
         self.file = consume file
@@ -130,21 +138,38 @@ private struct AuditWriter: ~Copyable {
 
     consuming func run() {
         try? CurrentThread.lowerPriority()
-        var batch: [AuditRecord?] = []
+        var batch: [AuditFile.Command] = []
         while true {
             queue.records.wait(until: .never, into: &batch)
-            for record in batch {
-                guard let record else {
+            for command in batch {
+                switch command {
+                case .write(let record):
+                    lines += api.line(of: record, .lines)
+                    lineCount += 1
+                    if lines.count >= Self.pieceBytes { write() }
+                case .reopen:
+                    write()
+                    reopen()
+                case .stop:
                     write()
                     queue.hasEnded.store(true, ordering: .releasing)
                     return
                 }
-                lines += api.line(of: record, .lines)
-                lineCount += 1
-                if lines.count >= Self.pieceBytes { write() }
             }
             write()
             batch.removeAll(keepingCapacity: true)
+        }
+    }
+
+    private mutating func reopen() {
+        do throws(SystemError) {
+            if file?.isAt(log.path) != true {
+                file = nil
+                file = try OpenAuditFile(log.path)
+            }
+            report(.notice("SIGHUP: reopened the audit log \(log.path)"))
+        } catch {
+            report(.warning("SIGHUP: cannot reopen the audit log \(log.path): \(error.reason)"))
         }
     }
 
@@ -159,13 +184,15 @@ private struct AuditWriter: ~Copyable {
         do throws(SystemError) {
             try append()
             toldLost = lost
-            if hasFailed { report("\(log.path) is written again; it says how many lines are missing") }
+            if hasFailed {
+                report(.warning("\(log.path) is written again; it says how many lines are missing"))
+            }
             hasFailed = false
         } catch {
             // Half a line must not stay behind a later one.
             if let size = file?.size { try? file?.file.resize(to: size) }
             queue.lost.add(lineCount, ordering: .relaxed)
-            if !hasFailed { report("who asks for what is not written to \(log.path): \(error)") }
+            if !hasFailed { report(.warning("who asks for what is not written to \(log.path): \(error)")) }
             hasFailed = true
         }
     }

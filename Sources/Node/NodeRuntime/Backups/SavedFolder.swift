@@ -11,11 +11,10 @@ import WAL
 public struct SavedFolder: Sendable {
     /// The node's name.
     public let node: String
-    /// How many members the cluster had; nil if the folder does not say.
-    public let members: Int?
-    /// Whether all that the node ever promised is there: it is not after its disk was replaced, until it had
-    /// everything again.
-    public let isWhole: Bool
+    /// How many voters its last configuration has; nil if the directory records none.
+    public var members: Int? { evidence.configuration?.voters.count }
+    /// Whether it holds every entry that its node acknowledged.
+    public var isWhole: Bool { evidence.gap == nil }
     /// The last entry of its log.
     public let last: (index: LogIndex, term: Term)
     /// The store's revision after that.
@@ -28,7 +27,7 @@ public struct SavedFolder: Sendable {
     public let cluster: ClusterID
 
     private let keyspace: Keyspace
-    private let configuration: Configuration
+    let evidence: RecoveryEvidence
 
     /// Reads a folder as its node would when it starts, and takes all of its log for committed: whoever was
     /// answered must not lose anything only because nobody is left to say so.
@@ -41,19 +40,32 @@ public struct SavedFolder: Sendable {
             guard let identity = try DataFolder(disk: disk, path: path).identity else {
                 throw StartError.failure("\(path) is no node's data folder")
             }
+            // Without voters of its own, the replay yields only a configuration that the directory records.
             var settings = RestoreSettings(
-                dataDirectory: path, nodeName: identity.nodeName, cluster: identity.cluster,
-                voters: [identity.node], options: Raft.Options(id: identity.node))
+                dataDirectory: path, nodeName: identity.nodeName, cluster: identity.cluster, voters: [],
+                options: Raft.Options(id: identity.node))
             settings.takesWholeLog = true
             let standing = try Standing.read(from: path, on: disk)
             var restored = try restore(settings, disk: disk, seed: 0, now: Clock.now())
             let replica = restored.takeReplica()
-            (node, cluster, keyspace) = (identity.nodeName, identity.cluster, replica.keyspace)
-            configuration = replica.configuration
-            // Until there is a checkpoint only the founders tell.
-            let count = max(configuration.voters.count, standing?.founders.count ?? 0)
-            members = count > 1 ? count : nil
-            isWhole = standing?.hasVote != false
+            let state = replica.keyspace
+            var evidence = RecoveryEvidence(
+                path: path, id: identity.node, cluster: identity.cluster, history: state.historyID,
+                founders: standing?.founders ?? [],
+                last: LogPosition(index: state.appliedIndex, term: state.appliedTerm),
+                revision: state.revision)
+            if !replica.configuration.voters.isEmpty {
+                evidence.configuration = replica.configuration
+            } else if state.memberList.version == 1 {
+                // The first version of the list holds the voters of the bootstrap.
+                evidence.configuration = Configuration(voters: state.memberList.all.map(\.id))
+            }
+            if standing?.hasVote == false {
+                evidence.gap = "its disk was replaced, and it did not have everything yet"
+            } else if restored.log.recovered.isCutShort {
+                evidence.gap = "its log was cut short"
+            }
+            (node, cluster, keyspace, self.evidence) = (identity.nodeName, identity.cluster, state, evidence)
         } catch let error as StartError {
             throw error
         } catch {
@@ -66,11 +78,12 @@ public struct SavedFolder: Sendable {
     /// Whether this one has everything that the other one has: a log with a later term was led by somebody
     /// who had all that was committed before.
     public func isAhead(of other: SavedFolder) -> Bool {
-        (last.term, last.index) > (other.last.term, other.last.index)
+        evidence.isAhead(of: other.evidence)
     }
 
     /// Gives what it holds as a backup, piece by piece.
     public func backUp<Failure: Error>(_ write: ([UInt8]) throws(Failure) -> Void) throws(Failure) {
+        let configuration = evidence.configuration ?? Configuration(voters: [evidence.id])
         var source = Store.CheckpointWriter(
             keyspace, cluster: cluster, configuration: configuration.encode())
         while let piece = source.next() { try write(piece) }

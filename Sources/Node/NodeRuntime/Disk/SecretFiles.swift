@@ -5,74 +5,111 @@ import Primitives
 import Synchronization
 import TLS
 
-/// Follows the files with certificates and keys on a thread of its own, because a file system may hang.
+/// Reloads certificates and keys when their files change, and on SIGHUP, when it also reopens the log file.
+/// It has a thread of its own, because a file system may hang.
 final class SecretFiles: Sendable {
-    /// What a look at the files gave.
+    /// The result of reading the files.
     enum News {
         /// New connections show another certificate, or believe others.
         case certificates
         case keys([SharedKey])
         /// What has changed can't be used: what was there before goes on.
         case failure(String)
+        /// A requested reload has ended, with this line for the log.
+        case reloaded(String, hasFailed: Bool)
     }
 
-    private let wish: Mailbox<Void>
+    fileprivate enum Command { case reload, stop }
+
+    private let commands: Mailbox<Command>
     private let thread: Mutex<OwnedThread?>
 
-    /// `report` is called on the thread. Without any file there is none, since it would wake for nothing.
+    /// `report` is called on the thread.
     init(
-        _ secrets: ServerSecrets?, keyFile: String?, keys: [SharedKey],
-        report: @escaping @Sendable (News) -> Void
+        _ secrets: ServerSecrets?, peerCredentials: PeerCredentials?, keyFile: String?, keys: [SharedKey],
+        log: RedirectedOutput?, report: @escaping @Sendable (News) -> Void
     ) throws(SystemError) {
-        let wish = try Mailbox<Void>(capacity: 1)
-        self.wish = wish
-        guard secrets != nil || keyFile != nil else {
-            thread = Mutex(nil)
-            return
-        }
-        let loop = SecretLoop(secrets: secrets, keyFile: keyFile, keys: keys, end: wish, report: report)
+        let commands = try Mailbox<Command>(capacity: 16)
+        self.commands = commands
+        // What came through a pipe comes only once.
+        let keyFile = keyFile.flatMap { isRegularFile($0) ? $0 : nil }
+        let loop = SecretLoop(
+            secrets: secrets, peerCredentials: peerCredentials, keyFile: keyFile, keys: keys, log: log,
+            commands: commands, report: report)
         thread = Mutex(try startThread(named: "secrets", owning: loop) { $0.run() })
     }
 
+    /// Requests a reload. If the mailbox is full, a reload is pending already.
+    func reload() { _ = commands.post(.reload) }
+
     /// Ends the thread. Nobody waits for it: its file system may hang.
-    func stop() { _ = wish.post(()) }
+    func stop() { _ = commands.post(.stop) }
+}
+
+func isRegularFile(_ path: String) -> Bool {
+    var status = stat()
+    return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
 }
 
 private struct SecretLoop: ~Copyable {
     private static let interval = Instant.Span.seconds(2)
 
     let secrets: ServerSecrets?
+    let peerCredentials: PeerCredentials?
     let keyFile: String?
     var keys: [SharedKey]
-    let end: Mailbox<Void>
+    let log: RedirectedOutput?
+    let commands: Mailbox<SecretFiles.Command>
     let report: @Sendable (SecretFiles.News) -> Void
-    /// What was wrong at the last look: it is told once.
-    private var failure = ""
-
-    init(
-        secrets: ServerSecrets?, keyFile: String?, keys: [SharedKey], end: Mailbox<Void>,
-        report: @escaping @Sendable (SecretFiles.News) -> Void
-    ) {
-        (self.secrets, self.keys, self.end, self.report) = (secrets, keys, end, report)
-        var status = stat()
-        // What came through a pipe comes only once.
-        self.keyFile = keyFile.flatMap {
-            stat($0, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? $0 : nil
-        }
-    }
+    /// The last failure, which polling reports only once.
+    var failure = ""
 
     consuming func run() {
-        var ended: [Void] = []
-        while ended.isEmpty {
-            end.wait(until: Clock.now() + Self.interval, into: &ended)
-            if ended.isEmpty { look() }
+        let polls = secrets != nil || keyFile != nil
+        var batch: [SecretFiles.Command] = []
+        while true {
+            commands.wait(until: polls ? Clock.now() + Self.interval : .never, into: &batch)
+            if batch.contains(.stop) { return }
+            if batch.isEmpty { poll() } else { reload() }
+            batch.removeAll()
         }
     }
 
-    private mutating func look() {
+    private mutating func poll() {
+        let text = readSecrets(evenIfUnchanged: false)
+        if text != failure, !text.isEmpty { report(.failure(text)) }
+        failure = text
+    }
+
+    private mutating func reload() {
+        var (done, failures): ([String], [String]) = ([], [])
+        // First, so that the lines about the reload go to the new file.
+        if let log {
+            do throws(SystemError) {
+                try log.reopen()
+                done.append("reopened \(log.path)")
+            } catch {
+                failures.append("cannot reopen \(log.path), so the old file stays in use: \(error.reason)")
+            }
+        }
+        failure = readSecrets(evenIfUnchanged: true)
+        if failure.isEmpty {
+            if secrets != nil { done.append("reloaded the TLS certificates") }
+            if keyFile != nil { done.append("reloaded the cluster keys") }
+        } else {
+            failures.append("keys and certificates stay as they were: \(failure)")
+        }
+        let text = (done + failures).joined(separator: "; ")
+        let line = text.isEmpty ? "there are no certificates or keys to reload" : text
+        report(.reloaded("SIGHUP: \(line)", hasFailed: !failures.isEmpty))
+    }
+
+    /// Takes over the valid files. Returns what is wrong with the others, or an empty string.
+    private mutating func readSecrets(evenIfUnchanged: Bool) -> String {
         var faults: [String] = []
         do throws(TLSError) {
-            if try secrets?.refresh() == true { report(.certificates) }
+            if try secrets?.refresh(force: evenIfUnchanged) == true { report(.certificates) }
+            if let fault = peerCredentials?.refresh() { faults.append(fault) }
         } catch {
             faults.append(error.description)
         }
@@ -85,8 +122,6 @@ private struct SecretLoop: ~Copyable {
         } catch {
             faults.append(error.line)
         }
-        let text = faults.joined(separator: "; ")
-        if text != failure, !text.isEmpty { report(.failure(text)) }
-        failure = text
+        return faults.joined(separator: "; ")
     }
 }

@@ -33,8 +33,8 @@ enum NodeInput: Sendable {
     case secrets(SecretFiles.News)
     /// Changes since the last of them were copied, or why not.
     case keptChanges(upTo: LogIndex?, failure: String?)
-    /// The file of who asked for what can't be written, or can again.
-    case audit(String)
+    /// The file of who asked for what can't be written, can again, or was reopened.
+    case audit(NodeNews)
 }
 
 extension Mailbox {

@@ -30,7 +30,12 @@ struct Drain {
 
 extension NodeLoop {
     func takeSignals() {
-        while signals.next() != nil {
+        while let signal = signals.next() {
+            if signal == .hangUp {
+                secretFiles?.reload()
+                auditFile?.reopen()
+                continue
+            }
             if let drain {
                 // Impatience ends the process, but not the same wish told twice, by a terminal and by a
                 // parent.
@@ -67,7 +72,7 @@ extension NodeLoop {
             // Until then peers must get through: they bring what requests wait for.
             let isDone =
                 requests.isEmpty && waiters.isEmpty && bodies.isEmpty && downloads.isEmpty
-                && longReadCount == 0
+                && longReadCount == 0 && membershipWaits.all.isEmpty
             guard isLate || isDone else { return }
             self.drain?.leavesAt = now + Drain.farewell
             server.finishConnections(at: now)

@@ -62,6 +62,7 @@ final class NodeLoop {
     var followedMembers: UInt64 = 0
     /// Who belongs to the cluster no more, and was not told yet.
     var departed: [Roster.Member] = []
+    var membershipWaits = MembershipWaits()
     /// Which forms the members can read.
     var levels: MemberLevels
     /// The level that the data folder says it may hold.
@@ -111,6 +112,7 @@ final class NodeLoop {
     var machineToken: MachineToken?
     /// What it shows to those who want to talk to it encrypted; nil if nobody can.
     var secrets: ServerSecrets?
+    var secretFiles: SecretFiles?
     /// What is held for as long as a client stays connected.
     var holds = Holds()
     /// When something that is held must be seen to.
@@ -261,7 +263,7 @@ final class NodeLoop {
         if let faults { deadline = min(deadline, faults.deadline) }
         if !entitlement.isSettled { deadline = min(deadline, entitlement.deadline(of: node)) }
         deadline = min(deadline, levelDeadline, foundingDeadline, backupClock?.next ?? .never)
-        deadline = min(deadline, keptChanges?.next ?? .never)
+        deadline = min(deadline, keptChanges?.next ?? .never, membershipWaits.nextCheck)
         if drain != nil { deadline = min(deadline, now + .milliseconds(20)) }
         if let consultation = doctor.consultation { deadline = min(deadline, consultation.deadline) }
         return deadline
@@ -316,6 +318,7 @@ final class NodeLoop {
         if keptChanges != nil { progressKeptChanges() }
         if Self.deadline(of: &node) <= now { step(.timeout) }
         endTurn()
+        if membershipWaits.nextCheck <= now { checkMembershipWaits() }
         progressDrain()
         followClocksOfEvents()
         progressConnections()
@@ -426,7 +429,7 @@ final class NodeLoop {
         case .keptBackup(let position, let failure): takeKept(position, failure)
         case .secrets(let news): take(news)
         case .keptChanges(let last, let failure): takeKeptChanges(upTo: last, failure)
-        case .audit(let trouble): report(.warning(trouble))
+        case .audit(let news): report(news)
         }
     }
 
@@ -434,6 +437,7 @@ final class NodeLoop {
         switch news {
         case .certificates: report(.notice("the files for TLS have changed: new connections use them"))
         case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
+        case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
         case .keys(let keys):
             gate.take(keys)
             datagrams.use(keys)

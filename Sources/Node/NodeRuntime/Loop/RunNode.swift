@@ -28,7 +28,7 @@ public func runNode(
     SignalSource.ignoreChildren()
     let seed = Entropy.seed()
     do {
-        let signals = try SignalSource()
+        let signals = try SignalSource([.terminate, .interrupt, .hangUp])
         let gate = Gate(configuration)
         let secrets = try configuration.tls.map(readSecrets)
         let handshakes = try secrets.map { try Handshakes($0) }
@@ -119,12 +119,14 @@ private func run(
         "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
     ]
     if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    let credentials = configuration.tls.flatMap { PeerCredentials($0) }
     let peers = try PeerTransport(
         headers: headers + Gate.proof(of: configuration.clusterKeys),
-        files: configuration.tls?.clientFiles ?? ClientFiles()
+        files: (credentials?.files ?? configuration.tls)?.clientFiles ?? ClientFiles()
     ) { mailbox.deliver(.peer($0)) }
     let secretFiles = try SecretFiles(
-        secrets, keyFile: configuration.clusterKeyFile, keys: configuration.clusterKeys
+        secrets, peerCredentials: credentials, keyFile: configuration.clusterKeyFile,
+        keys: configuration.clusterKeys, log: RedirectedOutput.standardError
     ) { [headers] news in
         if case .keys(let keys) = news { _ = peers.post(.say(headers: headers + Gate.proof(of: keys))) }
         mailbox.deliver(.secrets(news))
@@ -150,7 +152,7 @@ private func run(
         longReads: longReads, passwords: passwords, backups: backups, peers: peers, addresses: addresses,
         auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
         seed: seed, report: report)
-    loop.secrets = secrets
+    (loop.secrets, loop.secretFiles) = (secrets, secretFiles)
     do throws(SystemError) {
         loop.machineToken = try MachineToken(in: configuration.dataDirectory)
     } catch {

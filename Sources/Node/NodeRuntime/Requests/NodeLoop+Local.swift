@@ -65,7 +65,8 @@ extension NodeLoop {
         // While a turn ends, the term may be a new one already, and the leader still that of the old one.
         case .leader where leaderHint?.name != node.replica.raft.leader.map(roster.name(of:)):
             return refuse(connection, .noLeader, plan.traits, isTold: true)
-        case .leader where leaderHint == nil:
+        // A learner never campaigns, so it remembers a leader that is long gone.
+        case .leader where leaderHint == nil || quorumFailure != nil:
             return refuse(connection, .noLeader, plan.traits, isTold: true)
         case .transitions(let limit, _): status.transitions = trail.newest(limit, of: .raft)
         case .state:
@@ -169,7 +170,12 @@ extension NodeLoop {
             guard let member = roster.member(named: name) else { return finish(.unknownMember(name)) }
             target = member.id
         }
-        guard let leader = leaderHint else { return refuse(connection, .noLeader, plan.traits) }
+        guard let leader = leaderHint, quorumFailure == nil else {
+            return refuse(connection, .noLeader, plan.traits)
+        }
+        if let name = plan.to, node.replica.keyspace.memberList.member(named: name)?.part == .learner {
+            return finish(.refused("\(name) can't lead: it is a learner"))
+        }
         if plan.to == leader.name {
             return finish(.transferred(from: leader.name, to: leader.name, term: node.replica.raft.term))
         }
@@ -198,7 +204,10 @@ extension NodeLoop {
     ) {
         let outcome: API.TransferOutcome
         if let leader = leaderHint, leader.name != from, node.replica.keyspace.appliedTerm > term {
-            outcome = .transferred(from: from, to: leader.name, term: node.replica.raft.term)
+            outcome =
+                plan.to ?? leader.name == leader.name
+                ? .transferred(from: from, to: leader.name, term: node.replica.raft.term)
+                : .refused("\(leader.name) was elected instead")
         } else if let reason = failedTransfer, node.replica.raft.term == term {
             outcome = .refused(reason)
         } else if isOver {

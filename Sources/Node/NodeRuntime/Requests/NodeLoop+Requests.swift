@@ -164,6 +164,10 @@ extension NodeLoop {
         // A key that was used for something else, or was cancelled.
         if importing.plan.once != nil, case .outcome(.refused) = importing.outcomes.last { isOver = true }
         guard !isOver else {
+            if case .failed(let code) = importing.outcomes.first {
+                return refuse(
+                    importing.connection, code, importing.plan.traits, requestID: importing.requestID)
+            }
             var context = context()
             context.requestID = importing.requestID
             return answer(
@@ -184,9 +188,11 @@ extension NodeLoop {
             if outcome.isCoordination
                 || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.repeats != nil
             {
+                if awaitMembership(plan, id, outcome, on: connection) { return }
                 return finishCoordination(plan, id, outcome, on: connection)
             }
             if case .replayed(let first, let original) = outcome {
+                if awaitMembership(plan, id, outcome, on: connection) { return }
                 if first.isWaiting { return wait(for: original, plan, on: connection, isRepeat: true) }
                 if var message = plan.message, message.wait != nil, outbox.record(original) != nil {
                     message.isRepeat = true

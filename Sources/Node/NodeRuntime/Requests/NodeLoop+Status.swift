@@ -19,6 +19,11 @@ extension NodeLoop {
             leaderSince: leaderSince, startedAt: startedAt, logBytes: metrics.logBytes,
             inboxDepth: inboxes[configuration.name].messages.count,
             faults: faults?.status(roster, at: now, wall: wall))
+        status.quorumFailure = quorumFailure
+        for (place, check) in status.checks.enumerated() where !check.isPassing {
+            guard ["leader", "current"].contains(check.name), let why = status.quorumFailure else { continue }
+            status.checks[place].reason += "; \(why)"
+        }
         status.memoryBytes = room.used
         status.memoryLimit = room.budget.limit
         status.holdingLevelBack = holdingLevelBack

@@ -1,0 +1,48 @@
+// The part of a membership request that outlasts its write: waiting for the Raft configuration to follow.
+
+package import Primitives
+package import Store
+
+/// How far the Raft configuration has followed a membership request.
+package enum MembershipStatus: Sendable, Equatable {
+    /// The final configuration is committed.
+    case committed
+    /// The change is recorded and continues by itself. `waitingFor` names the members that hold it up.
+    case pending(waitingFor: [String], reason: String)
+    /// A later request changed this member again before the change was committed.
+    case superseded(member: String)
+}
+
+/// A recorded membership change whose response can wait for the configuration.
+package struct MembershipRequest: Sendable {
+    /// The version of the member list that records the change.
+    package let listVersion: UInt64
+    /// The members whose role the request set, each with that role.
+    package let targets: [ClusterMember]
+    /// How long the response may wait, from the start of the request.
+    package let wait: Instant.Span
+    /// Whether to wait for a new voter that is not running. A joining node starts only after its response.
+    package let waitsForAbsentVoters: Bool
+
+    /// Returns nil unless `plan` is a membership change and `outcome` accepted it.
+    package init?(_ plan: WritePlan, _ outcome: Outcome) {
+        guard case .act(let form) = plan.form, let change = plan.membershipChange else { return nil }
+        var outcome = outcome
+        if case .replayed(let first, _) = outcome { outcome = first }
+        guard case .coordinated(.done(let result)) = outcome, let list = result.value as? ClusterMembers
+        else { return nil }
+        let names = Set(change.wishes.filter { $0.part != nil || $0.presence != .known }.map(\.name))
+        listVersion = list.version
+        targets = list.all.filter { change.isWhole || names.contains($0.name) }
+        wait = form.membershipWait ?? plan.timeout
+        waitsForAbsentVoters =
+            form.membershipWait != nil || !change.wishes.contains { $0.presence != .known && $0.url != nil }
+    }
+}
+
+extension WritePlan {
+    var membershipChange: ChangeMembers? {
+        guard case .operation(.coordinate(.act(let action))) = change else { return nil }
+        return action.value as? ChangeMembers
+    }
+}

@@ -1,0 +1,111 @@
+import Consensus
+import Primitives
+import WAL
+
+/// What the data directories of a lost cluster prove about its acknowledged writes.
+///
+/// The most advanced log holds every acknowledged write if each quorum of its last configuration includes
+/// a voter whose intact directory is present. A later configuration needed such a quorum too, so it would
+/// be in that log. The configuration before it had the same voters, or they are the outgoing ones.
+public struct RecoveryAssessment: Sendable {
+    /// The position of the most advanced directory in the list.
+    public let best: Int
+    /// For each directory, why it does not count as a voter; nil if it does.
+    public let exclusions: [String?]
+    /// Whether every acknowledged write is in the most advanced directory.
+    public let isComplete: Bool
+    /// The verdict in one sentence.
+    public let verdict: String
+
+    /// Throws if there is no directory, or if they are not all from one history of one cluster.
+    public init(_ directories: [SavedFolder]) throws(StartError) {
+        try self.init(evidence: directories.map(\.evidence))
+    }
+
+    init(evidence all: [RecoveryEvidence]) throws(StartError) {
+        guard !all.isEmpty else { throw .usage("name the data directories that are left") }
+        for (index, one) in all.enumerated() {
+            for other in all[..<index] {
+                guard let conflict = other.conflict(with: one) else { continue }
+                throw .usage(
+                    "\(other.path) and \(one.path) are of different \(conflict): recover them separately")
+            }
+        }
+        let best = all.indices.dropFirst().reduce(0) { all[$1].isAhead(of: all[$0]) ? $1 : $0 }
+        self.best = best
+        let founders = all.first { !$0.founders.isEmpty }?.founders.map(\.node)
+        let configuration = all[best].configuration ?? founders.map { Configuration(voters: $0) }
+        let exclusions = all.indices.map { Self.exclusion(of: $0, in: all, configuration) }
+        self.exclusions = exclusions
+        let doubt =
+            "the last writes may have been on the others alone, and nobody can say whether any are missing."
+        guard let configuration else {
+            (isComplete, verdict) = (false, "The directories do not record who the voters were: \(doubt)")
+            return
+        }
+        let present = Set(all.indices.filter { exclusions[$0] == nil }.map { all[$0].id })
+        let groups = [configuration.voters, configuration.outgoing].filter { !$0.isEmpty }
+        let short = groups.first { voters in
+            voters.count { !present.contains($0) } >= Quorum.majority(of: voters.count)
+        }
+        let voters = short ?? configuration.voters
+        let noun = configuration.members.count == voters.count ? "members" : "voters"
+        let count =
+            (configuration.isJoint ? "A membership change was in progress. " : "")
+            + "Of \(voters.count) \(noun) \(voters.count(where: present.contains)) are here"
+        isComplete = short == nil
+        verdict = "\(count): " + (short == nil ? "everything that was acknowledged is there." : doubt)
+    }
+
+    private static func exclusion(
+        of index: Int, in all: [RecoveryEvidence], _ configuration: Configuration?
+    ) -> String? {
+        let own = all[index]
+        if all[..<index].contains(where: { $0.id == own.id }) { return "this node was given already" }
+        if let gap = all.lazy.filter({ $0.id == own.id }).compactMap(\.gap).first { return gap }
+        if own.history == nil, all.contains(where: { $0.history != nil }) {
+            return "it has no history identifier, so it may be of another history"
+        }
+        // A node without the identifier cannot be ahead of one that has it, within one history.
+        if all.contains(where: { $0.history == nil && own.history != nil && $0.isAhead(of: own) }) {
+            return "a directory that may be of another history is ahead of it"
+        }
+        guard let configuration, !configuration.isVoter(own.id) else { return nil }
+        return configuration.contains(own.id) ? "it was a learner" : "it is not in the last configuration"
+    }
+}
+
+/// The facts about one data directory that a ``RecoveryAssessment`` needs.
+struct RecoveryEvidence: Sendable {
+    var path: String
+    var id: NodeID
+    var cluster: ClusterID
+    var history: HistoryID?
+    /// The disks that bootstrapped the cluster; empty if unknown.
+    var founders: [Founder] = []
+    var last: LogPosition
+    var revision: Revision
+    /// The last configuration in the log; nil if the directory records none.
+    var configuration: Configuration?
+    /// Why the directory may lack entries that its node acknowledged; nil if it is intact.
+    var gap: String?
+
+    func isAhead(of other: RecoveryEvidence) -> Bool {
+        (last.term, last.index) > (other.last.term, other.last.index)
+    }
+
+    /// Returns in what the two directories are known to differ, or nil.
+    fileprivate func conflict(with other: RecoveryEvidence) -> String? {
+        if cluster != other.cluster { return "clusters" }
+        if let history, let theirs = other.history, history != theirs {
+            return "histories (\(history) and \(theirs))"
+        }
+        if !founders.isEmpty, !other.founders.isEmpty, founders != other.founders {
+            return "histories (they were bootstrapped separately)"
+        }
+        if last == other.last, revision != other.revision {
+            return "histories (their states differ at entry \(last.index))"
+        }
+        return nil
+    }
+}

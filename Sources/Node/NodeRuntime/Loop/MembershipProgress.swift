@@ -1,0 +1,88 @@
+import API
+import Consensus
+import Primitives
+import Store
+
+/// One node's view of the membership, which decides whether a requested change is complete.
+///
+/// A change is complete once a configuration that is not joint and has the requested roles is committed. A
+/// majority of its voters then stores it, and only a node that stores it can win an election. So the old
+/// voters are never needed again, whichever node fails next.
+struct MembershipProgress {
+    /// The applied member list.
+    var list: ClusterMembers
+    /// The last applied configuration.
+    var committed: Configuration
+    /// The last configuration in the log.
+    var latest: Configuration
+    /// This node, if a peer has reported its removal. It receives no more entries then.
+    var removedSelf: NodeID?
+    /// The members that do not answer this node.
+    var unreachable: Set<NodeID> = []
+
+    /// Returns the status of a change that set the roles of `targets` in version `version` of the list.
+    func status(of targets: [ClusterMember], version: UInt64) -> MembershipStatus {
+        if let removedSelf { return status(of: targets, afterRemovalOf: removedSelf) }
+        guard list.version >= version else {
+            return .pending(waitingFor: [], reason: "this node has not applied the change yet")
+        }
+        if let changed = targets.first(where: { wantedRole(of: $0.id) != $0.part }) {
+            return .superseded(member: changed.name)
+        }
+        if targets.isEmpty || Self.satisfies(committed, targets) && Self.satisfies(latest, targets) {
+            return .committed
+        }
+        return pending
+    }
+
+    /// Whether the change cannot advance until a new voter starts.
+    var awaitsAbsentVoter: Bool { incomingVoters.contains { unreachable.contains($0.id) } }
+
+    private func wantedRole(of id: NodeID) -> MemberPart { list.all.first { $0.id == id }?.part ?? .leaver }
+
+    private var incomingVoters: [ClusterMember] {
+        list.all.filter { $0.part == .voter && !latest.isVoter($0.id) }
+    }
+
+    private static func satisfies(_ configuration: Configuration, _ targets: [ClusterMember]) -> Bool {
+        !configuration.isJoint
+            && targets.allSatisfy { member in
+                switch member.part {
+                case .voter: configuration.voters.contains(member.id)
+                case .learner: configuration.learners.contains(member.id)
+                case .leaver: !configuration.contains(member.id)
+                }
+            }
+    }
+
+    /// Peers report a removal only after they have applied a configuration without the node.
+    private func status(of targets: [ClusterMember], afterRemovalOf own: NodeID) -> MembershipStatus {
+        let wasLeaving = latest.outgoing.contains(own) && !latest.voters.contains(own)
+        let known = Configuration(
+            voters: latest.voters.filter { $0 != own }, outgoing: wasLeaving ? [] : latest.outgoing,
+            learners: latest.learners.filter { $0 != own })
+        let stays = targets.contains { $0.id == own && $0.part != .leaver }
+        let onlySelf = targets.allSatisfy { $0.id == own }
+        if !stays, onlySelf || Self.satisfies(known, targets) { return .committed }
+        return .pending(
+            waitingFor: [], reason: "this node was removed and cannot follow the change; ask another member")
+    }
+
+    private var pending: MembershipStatus {
+        // The voters change all at once, so any incoming voter holds up every change of voters.
+        let absent = incomingVoters.filter { unreachable.contains($0.id) }.map(\.name)
+        if !absent.isEmpty {
+            return .pending(
+                waitingFor: absent, reason: "waiting for \(nameList(absent)) to start and catch up")
+        }
+        let behind = incomingVoters.map(\.name)
+        if !behind.isEmpty {
+            return .pending(waitingFor: behind, reason: "waiting for \(nameList(behind)) to catch up")
+        }
+        let silent = list.all.filter { $0.part == .voter && unreachable.contains($0.id) }.map(\.name)
+        let reason = "waiting for the leader to commit the new configuration"
+        return .pending(
+            waitingFor: silent,
+            reason: silent.isEmpty ? reason : "\(reason); \(nameList(silent)) cannot be reached")
+    }
+}

@@ -1,0 +1,52 @@
+import Glibc
+
+/// A descriptor that was redirected to a regular file, and can follow its path after log rotation.
+public struct RedirectedOutput: Sendable {
+    /// Standard error as it was when this property was first read.
+    public static let standardError = RedirectedOutput(STDERR_FILENO)
+
+    /// Where the file was when this value was made.
+    public let path: String
+    private let descriptor: Int32
+
+    /// Returns nil for a terminal, a pipe, a socket or a file that has no name any more.
+    public init?(_ descriptor: Int32) {
+        var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
+        let length = readlink("/proc/self/fd/\(descriptor)", &buffer, buffer.count)
+        guard length > 0 else { return nil }
+        path = String(decoding: buffer[..<length].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+        self.descriptor = descriptor
+        guard let status = currentStatus, status.st_mode & S_IFMT == S_IFREG, isAtPath(status) else {
+            return nil
+        }
+    }
+
+    /// Points the descriptor at the path again, and creates the file if it is missing. After an error the
+    /// descriptor is unchanged.
+    public func reopen() throws(SystemError) {
+        guard let old = currentStatus else { throw SystemError(code: EBADF, call: "fstat") }
+        // The process may lack permission to open a file that its supervisor opened for it.
+        guard !isAtPath(old) else { return }
+        // Without O_NONBLOCK, a pipe in the file's place would block until it has a reader.
+        let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
+        let file = Descriptor(owning: try attempt("open") { Glibc.open(path, flags, old.st_mode & 0o666) })
+        let number = file.number
+        try attempt("dup2") { dup2(number, descriptor) }
+        // After `>file 2>&1`, standard output would keep the rotated file's space in use.
+        var output = stat()
+        if fstat(STDOUT_FILENO, &output) == 0, (output.st_dev, output.st_ino) == (old.st_dev, old.st_ino) {
+            _ = dup2(number, STDOUT_FILENO)
+        }
+        _ = consume file
+    }
+
+    private var currentStatus: stat? {
+        var status = stat()
+        return fstat(descriptor, &status) == 0 ? status : nil
+    }
+
+    private func isAtPath(_ open: stat) -> Bool {
+        var named = stat()
+        return stat(path, &named) == 0 && (named.st_dev, named.st_ino) == (open.st_dev, open.st_ino)
+    }
+}
