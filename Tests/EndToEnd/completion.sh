@@ -14,7 +14,7 @@ at() { run "${@:2}" --endpoints "$(url "$1")"; } # at NODE COMMAND...: sets CODE
 said() { if [ "$CODE" = "$2" ] && grep -qE "$3" <<<"$SAID"; then ok "$1"; else bad "$1: exit code $CODE, $SAID"; fi; }
 voters() { get "$(url "$1")/raft" | jq -r '.configuration | .voters + .outgoing | join(" ")'; }
 has_voters() { [ "$(voters "$1")" = "$2" ]; }
-shows() { grep -qE "$1" <<<"$(curl -s -m 10 "${@:2}")"; }
+shows() { grep -qE "$1" <<<"$(curl -s -m 10 "${@:2}" || true)"; }
 can_change() { [ "$(status -X POST "$(url 1)/members/n1/promote")" = 200 ]; }
 is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
 
@@ -80,6 +80,8 @@ for i in 1 7; do
     said "and to the command line" 5 "$missing"
 done
 check "a learner says so to a read" shows "$missing" "$(url 7)/kv/a?timeout=1s"
+run get a --timeout 3s --endpoints "$(endpoints)"
+said "a command says so also if the node's share of the timeout ran out" 5 "$missing"
 at 1 status
 said "status shows it" 1 "n1: $missing"
 end_all

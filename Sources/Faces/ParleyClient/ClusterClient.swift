@@ -1,3 +1,4 @@
+import JSON
 public import Primitives
 
 /// Speaks to a cluster through any of its endpoints, and turns to the next one when one fails.
@@ -30,6 +31,7 @@ public struct ClusterClient<Carrier: Transport> {
     public mutating func perform(_ call: Call) throws(ClientError) -> Answer {
         var failover = Failover(call)
         let deadline = ContinuousClock.now + .nanoseconds(timeout.nanoseconds)
+        var slowEndpoint: Endpoint?
         for step in 0..<endpoints.count {
             let place = (preferred + step) % endpoints.count
             let left = (deadline - ContinuousClock.now).span
@@ -39,13 +41,37 @@ public struct ClusterClient<Carrier: Transport> {
             case .done(let answer):
                 preferred = place
                 return try follow(answer, call, until: deadline)
-            case .next: continue
+            case .next:
+                let took = left - (deadline - ContinuousClock.now).span
+                let usedShare = took.nanoseconds >= left.nanoseconds / Int64(endpoints.count - step) / 10 * 9
+                if usedShare, case .failed(_, true) = attempt {
+                    slowEndpoint = slowEndpoint ?? endpoints[place]
+                }
             case .fail(let error):
                 preferred = (place + 1) % endpoints.count
                 throw error
             }
         }
-        throw failover.exhausted
+        guard let slowEndpoint, let cause = quorumFailure(at: slowEndpoint, until: deadline) else {
+            throw failover.exhausted
+        }
+        switch failover.exhausted {
+        case .unavailable(let reason, nil): throw .unavailable("\(cause) (\(reason))", nil)
+        case .unknownOutcome(let reason, let id): throw .unknownOutcome("\(reason); \(cause)", requestID: id)
+        case let error: throw error
+        }
+    }
+
+    /// Asks a node whether it lacks a quorum. Such a node waits for a leader before it says so, which can
+    /// take longer than its share of the timeout.
+    private mutating func quorumFailure(
+        at endpoint: Endpoint, until deadline: ContinuousClock.Instant
+    ) -> String? {
+        let limit = min((deadline - ContinuousClock.now).span, .milliseconds(500))
+        let call = Call("GET", "/cluster", query: [("consistency", "stale")])
+        guard limit >= .milliseconds(10), case .answered(let answer) = ask(call, at: endpoint, within: limit)
+        else { return nil }
+        return (try? answer.json())?.text("quorum_failure")
     }
 
     private mutating func follow(

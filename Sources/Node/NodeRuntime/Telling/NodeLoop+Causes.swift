@@ -23,7 +23,8 @@ extension NodeLoop {
     /// Why this node has no quorum; nil if it reaches one, or hears a leader that does.
     var quorumFailure: String? {
         let leader = node.replica.raft.leader
-        if isRemoved || leader.map(wasHeardRecently) == true { return nil }
+        let contact = node.replica.raft.lastLeaderContact
+        if isRemoved || contact.map({ now - $0 <= configuration.electionTimeout * 2 }) == true { return nil }
         var check = QuorumCheck(
             configuration: node.replica.raft.configuration, own: roster.own, unreachable: unreachableMembers)
         // Without a leader, only nodes that abstain report themselves as late.
