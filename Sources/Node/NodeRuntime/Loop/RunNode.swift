@@ -94,6 +94,17 @@ private func findAddresses(
     }
 }
 
+/// The headers of every request to a peer, without the proof of the cluster key.
+private func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster) -> [String] {
+    var headers = [
+        "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
+        "\(NodeLoop.versionHeader): \(parleyVersion)",
+        "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
+    ]
+    if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    return headers
+}
+
 /// Starts the threads, runs the node loop on this one, and ends the threads.
 private func run(
     _ configuration: NodeConfiguration, _ roster: Roster, _ gate: Gate, _ secrets: ServerSecrets?,
@@ -113,12 +124,7 @@ private func run(
     let longReads = try Mailbox<LongRead?>(capacity: 256)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
-    var headers = [
-        "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
-        "\(NodeLoop.versionHeader): \(parleyVersion)",
-        "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
-    ]
-    if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    let headers = peerHeaders(configuration, roster)
     let credentials = configuration.tls.flatMap { PeerCredentials($0) }
     let peers = try PeerTransport(
         headers: headers + Gate.proof(of: configuration.clusterKeys),
@@ -127,7 +133,7 @@ private func run(
     let secretFiles = try SecretFiles(
         secrets, peerCredentials: credentials, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
-    ) { [headers] news in
+    ) { news in
         if case .keys(let keys) = news { _ = peers.post(.say(headers: headers + Gate.proof(of: keys))) }
         mailbox.deliver(.secrets(news))
     }
