@@ -52,7 +52,7 @@ private func start(
     _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
     _ report: @escaping @Sendable (NodeNews) -> Void
 ) throws -> NodeExit? {
-    let signals = try starting { try SignalSource() }
+    let signals = try starting { try SignalSource([.terminate, .interrupt, .hangUp]) }
     let gate = Gate(configuration)
     let secrets = try configuration.tls.map(readSecrets)
     let handshakes = try starting { try secrets.map { try Handshakes($0) } }
@@ -165,6 +165,17 @@ private func findAddresses(
     }
 }
 
+/// The headers of every request to a peer, without the proof of the cluster key.
+private func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster) -> [String] {
+    var headers = [
+        "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
+        "\(NodeLoop.versionHeader): \(parleyVersion)",
+        "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
+    ]
+    if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    return headers
+}
+
 /// Starts the threads, runs the node loop on this one, and ends the threads.
 private func run(
     _ configuration: NodeConfiguration, _ roster: Roster, _ gate: Gate, _ secrets: ServerSecrets?,
@@ -185,19 +196,16 @@ private func run(
     let longReads = try Mailbox<LongRead?>(capacity: 256)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
-    var headers = [
-        "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
-        "\(NodeLoop.versionHeader): \(parleyVersion)",
-        "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
-    ]
-    if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    let headers = peerHeaders(configuration, roster)
+    let credentials = configuration.tls.flatMap { PeerCredentials($0) }
     let peers = try PeerTransport(
         headers: headers + Gate.proof(of: configuration.clusterKeys),
-        files: configuration.tls?.clientFiles ?? ClientFiles()
+        files: (credentials?.files ?? configuration.tls)?.clientFiles ?? ClientFiles()
     ) { mailbox.deliver(.peer($0)) }
     let secretFiles = try SecretFiles(
-        secrets, keyFile: configuration.clusterKeyFile, keys: configuration.clusterKeys
-    ) { [headers] news in
+        secrets, peerCredentials: credentials, keyFile: configuration.clusterKeyFile,
+        keys: configuration.clusterKeys, log: RedirectedOutput.standardError
+    ) { news in
         if case .keys(let keys) = news { _ = peers.post(.say(headers: headers + Gate.proof(of: keys))) }
         mailbox.deliver(.secrets(news))
     }
@@ -222,7 +230,7 @@ private func run(
         longReads: longReads, passwords: passwords, backups: backups, peers: peers, addresses: addresses,
         auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
         seed: seed, report: report)
-    loop.secrets = secrets
+    (loop.secrets, loop.secretFiles) = (secrets, secretFiles)
     loop.inbound = inbound
     let discoveryThread = try watchForCluster(discovery, beside: loop)
     do throws(SystemError) {
