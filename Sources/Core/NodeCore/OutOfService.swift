@@ -49,7 +49,7 @@ public enum OutOfService: Sendable, Equatable {
 extension Node {
     /// Takes the node out of service for the rest of its process. The first reason stays.
     public mutating func takeOutOfService(_ reason: OutOfService, at now: Instant, wall: WallTime) {
-        guard outOfService == nil else { return }
+        guard outOfService == nil || outOfService == .foreignHistory else { return }
         outOfService = reason
         step(.outOfService, now, wall)
     }

@@ -8,7 +8,6 @@ import Platform
 import Primitives
 import Replication
 import Store
-import WAL
 
 /// What the node's thread keeps for the comparison.
 final class ConsistencyRuntime {
@@ -28,7 +27,7 @@ final class ConsistencyRuntime {
 
     var job: DigestJob?
     var requests: [Request] = []
-    /// Whether the data directory has the marker of a diverged node.
+    /// Whether the data directory has the marker of a node that is out of service.
     var isMarked = false
     /// When the requests and the marker are looked at next.
     var deadline = Instant.never
@@ -37,20 +36,6 @@ final class ConsistencyRuntime {
 }
 
 extension NodeLoop {
-    /// Keeps a node that had diverged out of service. Called before the first turn.
-    func restoreDivergence() throws(StartError) {
-        let index: LogIndex?
-        do throws(DiskError) {
-            index = try DivergenceMarker.read(from: configuration.dataDirectory, on: PosixDisk())
-        } catch {
-            throw .failure("the data directory can't be read: \(error)")
-        }
-        guard let index else { return }
-        consistency.isMarked = true
-        node.takeOutOfService(.diverged(at: index), at: now, wall: wall)
-        stayOutOfService(.diverged(at: index))
-    }
-
     func carryOut(_ effect: ConsistencyEffect) {
         consistency.job.take()?.cancel()
         switch effect {
@@ -67,7 +52,7 @@ extension NodeLoop {
     }
 
     private func finish(_ comparison: DigestComparison) {
-        markDivergence()
+        markOutOfService()
         let verification = Verification(comparison) { name(of: $0) }
         if comparison.hasMismatch, comparison.majority != nil || !consistency.hasLoggedMismatch {
             report(.warning("the replicas' states differ: \(verification.detail)"))
@@ -77,19 +62,6 @@ extension NodeLoop {
         consistency.requests.removeAll { $0.after < comparison.round }
         for request in served {
             answer(request.connection, api.render(verification, traits: request.traits, context: context()))
-        }
-    }
-
-    private func markDivergence() {
-        guard !consistency.isMarked, case .diverged(let index) = node.outOfService else { return }
-        do throws(DiskError) {
-            try DivergenceMarker.write(index, to: configuration.dataDirectory, on: PosixDisk())
-            consistency.isMarked = true
-        } catch {
-            consistency.deadline = min(consistency.deadline, now + .seconds(1))
-            guard !consistency.hasLoggedMarker else { return }
-            consistency.hasLoggedMarker = true
-            report(.warning("the divergence can't be recorded in the data directory yet: \(error)"))
         }
     }
 
@@ -126,7 +98,7 @@ extension NodeLoop {
     /// Ends the requests that can't be served, and retries the marker.
     func progressConsistency() {
         consistency.deadline = .never
-        markDivergence()
+        markOutOfService()
         let waiting = consistency.requests.filter { server.isWaiting($0.connection) }
         consistency.requests = []
         let isCurrent = leaderHint != nil && lagMilliseconds.map { $0 < 1_000 } == true

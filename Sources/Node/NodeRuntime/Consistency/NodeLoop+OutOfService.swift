@@ -6,6 +6,7 @@ import HTTP
 import HTTPServer
 import NodeCore
 import Primitives
+import WAL
 
 extension Plan {
     /// Whether the request is about the node rather than about the replicated data.
@@ -45,10 +46,39 @@ extension NodeLoop {
         keptChanges = nil
         guard outOfService == nil else { return }
         outOfService = reason
+        markOutOfService()
         doctor.backupFailure = "the node is out of service"
         doctor.diagnosis = nil
         report(.warning(reason.message(node: configuration.name)))
         endClientRequests(reason)
+    }
+
+    /// Keeps a node out of service that was so before its restart. Called before the first turn.
+    func restoreOutOfService() throws(StartError) {
+        let reason: OutOfService?
+        do throws(DiskError) {
+            reason = try OutOfServiceMarker.read(from: configuration.dataDirectory, on: PosixDisk())
+        } catch {
+            throw .failure("the data directory can't be read: \(error)")
+        }
+        guard let reason else { return }
+        consistency.isMarked = true
+        node.takeOutOfService(reason, at: now, wall: wall)
+        stayOutOfService(reason)
+    }
+
+    /// Records the reason in the data directory, or tries again a second later.
+    func markOutOfService() {
+        guard !consistency.isMarked, let reason = node.outOfService else { return }
+        do throws(DiskError) {
+            consistency.isMarked = try OutOfServiceMarker.write(
+                reason, to: configuration.dataDirectory, on: PosixDisk())
+        } catch {
+            consistency.deadline = min(consistency.deadline, now + .seconds(1))
+            guard !consistency.hasLoggedMarker else { return }
+            consistency.hasLoggedMarker = true
+            report(.warning("the data directory can't record yet that the node is out of service: \(error)"))
+        }
     }
 
     /// The reason has ended by itself.

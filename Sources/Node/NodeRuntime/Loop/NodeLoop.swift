@@ -253,7 +253,7 @@ final class NodeLoop {
     func run() throws(StartError) {
         // What was due while the data was loaded is not late.
         runsSince = Clock.now()
-        try restoreDivergence()
+        try restoreOutOfService()
         while true {
             turn()
             if let failure { throw .failure(failure) }
