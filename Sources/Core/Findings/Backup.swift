@@ -18,10 +18,11 @@ package struct BackupFigures: Judged {
         (self.age, self.uptime) = (age, uptime)
     }
 
+    /// Whether the next one is late by more than it may take to write.
+    package var isOverdue: Bool { (age ?? uptime) > interval + interval + .seconds(60) }
+
     package func findings(by witness: Witness) -> [Finding] {
         let wait = age ?? uptime
-        // What is due now may take a while to be written.
-        let isOverdue = wait > interval + interval + .seconds(60)
         guard failure != nil || isOverdue else { return [] }
         let last = age.map { "the last one is \(words($0)) old" } ?? "there was none since it started"
         let detail =

@@ -38,16 +38,60 @@ package struct OutputFile: ~Copyable {
     /// The disk gets that much at a time: a node on the same one should not have to wait behind all of it.
     private static var pushBytes: Int { 512 << 10 }
 
+    /// `-` is standard output. A symbolic link stays, and its target is written.
     package init(_ path: String) throws(SystemError) {
-        self.path = path
         var status = stat()
-        let isThing = stat(cString(path), &status) == 0 && status.st_mode & S_IFMT != S_IFREG
-        let name = isThing ? path : path + ".part"
+        let isStandardOutput = Self.isStandardOutput(path)
+        let isThing =
+            isStandardOutput || stat(cString(path), &status) == 0 && status.st_mode & S_IFMT != S_IFREG
+        let target = isThing ? path : Self.target(of: path)
+        let name = isThing ? path : target + ".part"
+        let number = try attempt("open") {
+            isStandardOutput ? dup(STDOUT_FILENO) : open(cString(name), O_WRONLY | O_CREAT | O_CLOEXEC, 0o666)
+        }
+        let opened = Descriptor(owning: number)
+        if !isThing {
+            // Two commands that wrote the same file at once would mix their bytes.
+            let isTaken = flock(number, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
+            guard !isTaken, Self.isSame(name, number) else { throw SystemError(code: EBUSY, call: "flock") }
+            try opened.resize(to: 0)
+        }
+        self.path = target
         part = isThing ? nil : name
-        descriptor = Descriptor(
-            owning: try attempt("open") {
-                open(cString(name), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o666)
-            })
+        descriptor = opened
+    }
+
+    /// Whether writing to this path is writing to standard output, as with `-` and `/dev/stdout`.
+    package static func isStandardOutput(_ path: String) -> Bool {
+        path == "-" || isSame(path, STDOUT_FILENO)
+    }
+
+    /// Prints a status line: on standard error if standard output carries the file.
+    package static func report(_ line: String, beside path: String?) {
+        Terminal.write(line + "\n", to: path.map(isStandardOutput) == true ? STDERR_FILENO : STDOUT_FILENO)
+    }
+
+    private static func isSame(_ path: String, _ descriptor: Int32) -> Bool {
+        var (named, opened) = (stat(), stat())
+        return stat(cString(path), &named) == 0 && fstat(descriptor, &opened) == 0
+            && (named.st_dev, named.st_ino) == (opened.st_dev, opened.st_ino)
+    }
+
+    /// Follows symbolic links, also to a file that does not exist yet.
+    private static func target(of path: String) -> String {
+        var (path, buffer) = (path, [CChar](repeating: 0, count: 4_096))
+        for _ in 0..<40 {
+            let count = readlink(cString(path), &buffer, 4_096)
+            guard count > 0 else { break }
+            let link = String(standingFor: buffer[..<count].map(UInt8.init(bitPattern:)))
+            path = link.hasPrefix("/") ? link : directory(of: path) + link
+        }
+        return path
+    }
+
+    /// Ends with a slash.
+    private static func directory(of path: String) -> String {
+        path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
     }
 
     package func write(_ bytes: [UInt8]) throws(SystemError) {
@@ -62,11 +106,21 @@ package struct OutputFile: ~Copyable {
 
     /// Everything was written: it is there when this returns, also after a loss of power.
     package mutating func finish() throws(SystemError) {
-        guard let part else { return }
         let number = descriptor.number
+        guard let part else {
+            // Standard output may be a file. Pipes and most devices can't be synced.
+            guard fsync(number) != 0, ![EINVAL, EROFS, ENOTSUP].contains(errno) else { return }
+            throw SystemError(code: errno, call: "fsync")
+        }
         try attempt("fsync") { fsync(number) }
         try attempt("rename") { rename(cString(part), cString(path)) }
         self.part = nil
+        let directory = open(cString(Self.directory(of: path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        // A drop directory may be written but not opened, and some file systems do not sync directories.
+        guard directory >= 0 || errno != EACCES else { return }
+        defer { close(directory) }
+        guard directory < 0 || fsync(directory) != 0 && errno != EINVAL else { return }
+        throw SystemError(code: errno, call: "fsync")
     }
 
     deinit { if let part { unlink(cString(part)) } }

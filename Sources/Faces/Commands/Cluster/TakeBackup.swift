@@ -11,7 +11,8 @@ package struct TakeBackup: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "take", abstract: "Save everything in one file (also without the word take).")
 
-    @Argument(help: "The file; it gets its name when it is whole.") var file: String
+    @Argument(help: "The file, which gets its name when it is whole; - for standard output.")
+    var file: String
     @Flag(help: "Take what a node has, though nobody can say whether it is the newest: without a quorum.")
     var stale = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -19,10 +20,16 @@ package struct TakeBackup: ParsableCommand {
     package init() {}
 
     package func run() throws {
+        try Self.rejectTerminal(file)
         var client = try connection.client(waiting: .seconds(60))
         let saved = try Self.save(file, stale: stale, &client)
-        if connection.json { return printAnswer(saved.answer.body) }
-        Terminal.line("\(saved.size) bytes as of revision \(saved.revision)")
+        if connection.json, !OutputFile.isStandardOutput(file) { return printAnswer(saved.answer.body) }
+        OutputFile.report("\(saved.size) bytes as of revision \(saved.revision)", beside: file)
+    }
+
+    package static func rejectTerminal(_ file: String) throws(CommandFailure) {
+        guard Terminal.isInteractive, OutputFile.isStandardOutput(file) else { return }
+        throw .usage("a backup is binary: redirect standard output, or name a file")
     }
 
     /// Has a node write a backup, and brings it into a file, which gets its name when it is whole.
@@ -53,7 +60,7 @@ package struct TakeBackup: ParsableCommand {
         }
         let wanted = json.text("crc32c")
         guard wanted == nil || wanted == hexadecimal(UInt64(checksum), digits: 8) else {
-            throw CommandFailure(.failure, "what came is not what the node has: try again")
+            throw CommandFailure(.failure, "the downloaded backup failed its checksum; try again")
         }
         try system(purpose) { () throws(SystemError) in try output.finish() }
         return (size, revision, answer)

@@ -24,7 +24,7 @@ struct Export: ParsableCommand, TakesBytes {
 
     func run() throws {
         var export = ExportRun(client: try connection.client(), prefix: prefix.rawBytes)
-        guard file != "-" else { return try export.run { Terminal.write($0) } }
+        guard !OutputFile.isStandardOutput(file) else { return try export.run { Terminal.write($0) } }
         let purpose = "cannot write \(Terminal.printable(file.rawBytes))"
         var output = try system(purpose) { () throws(SystemError) in try OutputFile(file) }
         try export.run { bytes throws(CommandFailure) in

@@ -14,6 +14,7 @@ struct Backup: ParsableCommand {
               parley backup cluster.parley
               parley backup verify cluster.parley
               parley restore cluster.parley --name n1 --data-dir ./n1
+              parley backup - | gzip >cluster.parley.gz
 
             A backup holds keys with their history, leases, locks, queues, tasks and all else that is agreed \
             upon, as it was at one revision. Any node gives it; without a quorum, with --stale.
@@ -24,7 +25,7 @@ struct Backup: ParsableCommand {
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Read a backup through, and tell what it holds. Needs no cluster.")
-        @Argument(help: "The file.") var file: String
+        @Argument(help: "The file; - for standard input.") var file: String
 
         func run() throws {
             var progress = Progress()
@@ -59,19 +60,26 @@ struct Restore: ParsableCommand {
             their time again.
             """)
 
-    @Argument(help: "The file that parley backup made.") var file: String
+    @Argument(help: "The file that parley backup made; - for standard input.") var file: String
     @Option(
         help: ArgumentHelp(
             "Take the keys as they were then, such as 2026-11-22T10:00:00Z. All else is as in the backup.",
             valueName: "time"))
     var at: String?
+    @Option(
+        help: ArgumentHelp(
+            "Where the incremental files for --at are. (default: beside the backup)", valueName: "directory"))
+    var changes: String?
     @OptionGroup(title: "Identity") var identity: Serve.Identity
 
     func run() throws {
+        guard changes == nil || at != nil else { throw CommandFailure.usage("--changes needs --at") }
         let configuration = try identity.configuration(.process)
         var progress = Progress()
         let backup = try working { () throws(StartError) in
-            try restoreBackup(file, into: configuration, at: at) { progress.show($0, $1, of: $2) }
+            try restoreBackup(file, into: configuration, at: at, changes: changes) {
+                progress.show($0, $1, of: $2)
+            }
         }
         progress.end()
         Terminal.line(
@@ -123,22 +131,25 @@ struct Recover: ParsableCommand {
             throw CommandFailure.usage("the folders are of different clusters")
         }
         for folder in found {
-            Terminal.line(
+            say(
                 "\(folder.node): entry \(folder.last.index) of term \(folder.last.term), revision "
                     + "\(folder.revision), \(folder.keys) keys, last changed \(folder.time.rfc3339)"
                     + (folder.isWhole ? "" : "; its disk was replaced, and it did not have everything yet"))
         }
         let best = found.dropFirst().reduce(first) { $1.isAhead(of: $0) ? $1 : $0 }
-        Terminal.line("\(best.node) has the most. \(Self.missing(found))")
+        say("\(best.node) has the most. \(Self.missing(found))")
         guard let backup else { return }
+        try TakeBackup.rejectTerminal(backup)
         let purpose = "cannot write \(Terminal.printable(backup.rawBytes))"
         var output = try system(purpose) { () throws(SystemError) in try OutputFile(backup) }
         try best.backUp { piece throws(CommandFailure) in
             try system(purpose) { () throws(SystemError) in try output.write(piece) }
         }
         try system(purpose) { () throws(SystemError) in try output.finish() }
-        Terminal.line("saved in \(Terminal.printable(backup.rawBytes))")
+        say("saved in \(Terminal.printable(backup.rawBytes))")
     }
+
+    private func say(_ line: String) { OutputFile.report(line, beside: backup) }
 
     /// What these folders can't tell.
     private static func missing(_ found: [SavedFolder]) -> String {

@@ -118,7 +118,7 @@ struct Serve: ParsableCommand {
     struct BackupSettings: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "A folder, or a bucket of an S3 store (https://host/bucket/folder), into which the node "
+                "A folder, or a bucket of an S3 store (s3://bucket/prefix or a URL), into which the node "
                     + "writes backups by itself: best not on this machine. (default: none)",
                 valueName: "place"))
         var backupTo: String?

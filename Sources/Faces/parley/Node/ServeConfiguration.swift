@@ -143,12 +143,8 @@ extension Serve {
             guard (1...100_000).contains(count) else {
                 throw .usage("--backup-keep \(count): it must be from 1 to 100000")
             }
-            let keys = Serve.bucketKeys(environment)
-            configuration.keptBackups = KeptBackups(to: place, keys: keys, every: interval, count: count)
-            guard configuration.keptBackups != nil else {
-                throw .usage(
-                    "--backup-to \"\(place)\": a bucket is written https://host/bucket/folder, in letters, "
-                        + "digits, dots and hyphens, and needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+            configuration.keptBackups = try working { () throws(StartError) in
+                try KeptBackups(to: place, every: interval, count: count) { environment[$0] }
             }
         }
         configuration.auditLog = try logging.audit(environment)
@@ -168,15 +164,6 @@ extension Serve {
             configuration.httpMaxConnections = connections
         }
         return configuration
-    }
-
-    /// The keys for a bucket, under the names that other programs know them by.
-    private static func bucketKeys(_ environment: Environment) -> BucketKeys? {
-        guard let key = environment["AWS_ACCESS_KEY_ID"], let secret = environment["AWS_SECRET_ACCESS_KEY"]
-        else { return nil }
-        return BucketKeys(
-            key: key, secret: secret, token: environment["AWS_SESSION_TOKEN"],
-            region: environment["AWS_REGION"] ?? environment["AWS_DEFAULT_REGION"] ?? "us-east-1")
     }
 
     /// Reads `n1=http://host:port,n2=…`.

@@ -1,75 +1,129 @@
-// The thread that copies one snapshot to where a node keeps backups by itself.
+// The thread that copies one snapshot to where a node keeps backups by itself, and applies the retention.
 import Consensus
+import NodeCore
 import Platform
 import Primitives
+import Store
 import WAL
+
+/// A scheduled backup that is due.
+struct BackupJob: Sendable {
+    let position: LogPosition
+    let plan: KeptBackups
+    let owner: BackupOwner
+    /// When it became due.
+    let time: WallTime
+    /// Unfinished incremental files from this time on may still be in progress.
+    let changesSince: WallTime
+    /// Whether this process has written this snapshot before.
+    let isRepeat: Bool
+}
 
 /// A snapshot that becomes a backup.
 struct BackupCopy: ~Copyable {
     /// At most so many bytes are copied in a second: the folder may be on the disk of the log.
     private static var bytesPerSecond: Int { 16 << 20 }
+    /// One round of retention ends after so many failed deletions.
+    private static var maxFailedDeletions: Int { 8 }
 
     let source: WAL.CheckpointReader<PosixDisk>
-    let plan: KeptBackups
-    let node: String
-    /// When it is made, as in its name.
-    let time: String
+    let job: BackupJob
     let reports: Mailbox<NodeInput>
 
     consuming func run() {
         try? CurrentThread.lowerPriority()
         do {
-            reports.deliver(.keptBackup(try copy(to: try plan.open()), failure: nil))
+            reports.deliver(.keptBackup(try copy(to: try job.plan.open()), failure: nil))
+        } catch let error as CheckpointError {
+            reports.deliver(.checkpoint(.damaged(job.position, "\(error)")))
+            reports.deliver(.keptBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
         } catch { reports.deliver(.keptBackup(nil, failure: "\(error)")) }
     }
 
-    /// Whether a file is a backup of this node: its name has the time, the snapshot and the node.
-    private static func isBackup(_ name: String, of node: String) -> Bool {
-        let parts = name.split(separator: ".", maxSplits: 2)
-        return parts.count == 3 && parts[2] == "\(node).parley"
-    }
-
-    /// The last entry that a backup holds, by its name.
-    private static func lastEntry(of name: String) -> UInt64? {
-        name.split(separator: ".").dropFirst().first?.split(separator: "-").first.flatMap { UInt64($0) }
-    }
-
-    private func copy<Place: BackupPlace>(to place: Place) throws -> KeptBackup {
-        let (checkpoint, node, present) = (source.checkpoint, node, try place.list())
-        // What a node left that was killed while it copied.
-        let marked = present.filter { $0.hasSuffix(Place.unfinished) }
-        for part in marked where Self.isBackup(String(part.dropLast(Place.unfinished.count)), of: node) {
-            try place.remove(part)
-        }
-        let own = present.filter { Self.isBackup($0, of: node) }
-        let id = "\(checkpoint.position.index)-\(checkpoint.position.term)"
-        let changes = present.compactMap { ChangesName($0) }.filter { $0.node == node }
-        let kept = KeptBackup(
-            last: checkpoint.position.index, copied: changes.map(\.last).max().map { LogIndex($0) })
-        if own.contains(where: { $0.contains(".\(id).") }) { return kept }
-        let name = "\(time).\(id).\(node).parley"
-        try place.begin(name)
+    func copy(to place: any BackupPlace) throws -> KeptBackup {
+        let (job, base) = (job, try base())
+        var present: [BackupFileName] = []
+        var retentionFailure: String?
         do {
-            var offset = 0
-            while offset < checkpoint.bytes {
-                let piece = try source.read(at: offset, count: 512 << 10)
-                guard !piece.isEmpty else {
-                    throw DiskError(.read, "snapshot \(id)", code: DiskError.inputOutput)
-                }
-                try place.append(piece)
-                offset += piece.count
-                CurrentThread.sleep(for: .microseconds(piece.count / (Self.bytesPerSecond / 1_000_000)))
-            }
-            try place.finish()
-        } catch {
-            try? place.remove(name + Place.unfinished)
-            throw error
+            present = try place.list().compactMap { BackupFileName($0) }
+        } catch let error as S3Error where error.code == "AccessDenied" {
+            // Credentials that may only write still allow backups.
+            retentionFailure = error.description
         }
-        let backups = (own + [name]).sorted(by: >)
-        for old in backups.dropFirst(plan.count) { try place.remove(old) }
-        // Changes that the oldest one has are of no use any more.
-        let oldest = backups.prefix(plan.count).last.flatMap { Self.lastEntry(of: $0) } ?? 0
-        for old in changes where old.last <= oldest { try place.remove(old.text) }
-        return kept
+        place.removeUnfinished { BackupFileName($0).map(job.isAbandoned) ?? false }
+        var own = present.filter(job.owner.owns)
+        let name = job.owner.name(
+            .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time)
+        let copied = own.filter { !$0.isFull }.map(\.last).max().map { LogIndex($0) }
+        reports.deliver(
+            .keptBackup(.began(base, copied: copied, isFirst: !own.contains(where: \.isFull)), failure: nil))
+        let exists = retentionFailure == nil ? own.contains { $0.content == name.content } : job.isRepeat
+        if !exists {
+            try makeRoom(in: place, among: &own)
+            try write(name, to: place)
+            own.append(name)
+        }
+        let expired = job.plan.retention.expired(own, at: job.time)
+        return .finished(
+            base, retentionFailure: retentionFailure ?? Self.remove(expired, from: place),
+            untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
+    }
+
+    private func base() throws -> BackupBase {
+        // The first block says what the file is; the next one does not fit.
+        var reader = Store.CheckpointReader()
+        try reader.receive(try source.read(at: 0, count: 32 << 10))
+        guard let header = reader.header else { throw CheckpointError.truncated }
+        return BackupBase(id: BaseID(header), bytes: source.checkpoint.bytes)
+    }
+
+    /// Verifies the snapshot on its way, so that a damaged one never replaces a valid backup.
+    private func write(_ name: BackupFileName, to place: any BackupPlace) throws {
+        var inspector = CheckpointInspector()
+        try place.write(name.text) {
+            let piece = try source.read(at: inspector.count, count: 512 << 10)
+            guard !piece.isEmpty else {
+                try inspector.finish()
+                return nil
+            }
+            try inspector.receive(piece)
+            CurrentThread.sleep(for: .microseconds(piece.count / (Self.bytesPerSecond / 1_000_000)))
+            return piece
+        }
+    }
+
+    /// A full destination would stay full, because retention follows a successful backup. So files outside
+    /// the promised time span go first, but only if the backup then fits.
+    private func makeRoom(in place: any BackupPlace, among own: inout [BackupFileName]) throws {
+        let needed = source.checkpoint.bytes + BackupBase.spareBytes
+        guard var free = place.freeBytes, free < needed else { return }
+        var retention = job.plan.retention
+        retention.count = 1
+        let expired = retention.expired(own, at: job.time).map { ($0, place.size(of: $0.text)) }
+        guard expired.reduce(free, { $0 + $1.1 }) >= needed else { return }
+        for (file, size) in expired where free < needed {
+            try place.remove(file.text)
+            own.removeAll { $0 == file }
+            free += size
+        }
+    }
+
+    /// Returns the first failure. One locked file does not hold up the deletion of the others.
+    private static func remove(_ files: [BackupFileName], from place: any BackupPlace) -> String? {
+        var failures: [String] = []
+        for file in files where failures.count < maxFailedDeletions {
+            do { try place.remove(file.text) } catch { failures.append("\(error)") }
+        }
+        return failures.first
+    }
+}
+
+extension BackupJob {
+    /// Whether nothing will complete an unfinished file with this name, and this node may delete it.
+    func isAbandoned(_ file: BackupFileName) -> Bool {
+        if owner.owns(file) { return file.isFull || file.time < changesSince }
+        // Without a tag it may be another cluster's, so it must be too old to be in progress.
+        return file.tag == nil && file.node == owner.node
+            && time.milliseconds - file.time.milliseconds > 3_600_000
     }
 }

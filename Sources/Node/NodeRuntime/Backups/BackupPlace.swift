@@ -1,59 +1,91 @@
-// Where a node keeps backups by itself: a folder, or a bucket.
+// Where a node keeps backups by itself: a directory, or a bucket.
+import Glibc
 import Platform
 import WAL
 
-/// A place for files that are each written from beginning to end, one at a time.
-///
-/// The name of a file that was not written to its end has ``unfinished`` after it.
+/// A flat set of files that are written whole or not at all. Subdirectories are not part of it.
 protocol BackupPlace: AnyObject {
-    /// The names of the files that are there.
+    /// Returns the names of the files.
     func list() throws -> [String]
-    /// Begins a file.
-    func begin(_ name: String) throws
-    /// Adds to the file.
-    func append(_ piece: [UInt8]) throws
-    /// Ends the file: now it is there.
-    func finish() throws
-    /// Removes a file.
+    /// Writes the pieces that `next` returns, up to nil. After an error nothing of the file is left.
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws
+    /// Deletes a file. One that is already gone is no error.
     func remove(_ name: String) throws
+    /// Deletes, as far as possible, what interrupted writes of the chosen files have left.
+    func removeUnfinished(where isChosen: (String) -> Bool)
+    /// The free space in bytes; nil if there is no known limit.
+    var freeBytes: Int? { get }
+    /// The bytes that deleting a file would add to ``freeBytes``.
+    func size(of name: String) -> Int
 }
 
-extension BackupPlace {
-    static var unfinished: String { ".part" }
-}
-
-/// A folder.
+/// A directory.
 final class BackupFolder: BackupPlace {
+    private static let unfinished = ".part"
+
     private let path: String
     private let disk = PosixDisk()
-    private var open: (file: DiskFile, name: String, count: Int)?
 
-    /// Makes the folder if it is missing.
+    /// Creates the directory if it is missing.
     init(_ path: String) throws(DiskError) {
         self.path = path
+        guard access(path, F_OK) != 0 else { return }
         try disk.createDirectory(path)
+        try disk.syncDirectory("\(path)/..")
     }
-
-    deinit { if let open { disk.close(open.file) } }
 
     func list() throws -> [String] { try disk.list(path) }
-    func remove(_ name: String) throws { try disk.remove("\(path)/\(name)") }
 
-    func begin(_ name: String) throws {
-        open = (try disk.create("\(path)/\(name)\(Self.unfinished)"), name, 0)
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
+        var current = "\(path)/\(name)\(Self.unfinished)"
+        let file = try disk.create(current)
+        defer { disk.close(file) }
+        do {
+            var offset = 0
+            while let piece = try next() {
+                try disk.write(piece, to: file, at: offset)
+                try disk.push(file)
+                offset += piece.count
+            }
+            try disk.sync(file)
+            try disk.rename(current, to: "\(path)/\(name)")
+            current = "\(path)/\(name)"
+            try disk.syncDirectory(path)
+        } catch {
+            try? disk.remove(current)
+            throw error
+        }
     }
 
-    func append(_ piece: [UInt8]) throws {
-        guard let open else { return }
-        try disk.write(piece, to: open.file, at: open.count)
-        try disk.push(open.file)
-        self.open?.count += piece.count
+    func remove(_ name: String) throws {
+        do throws(DiskError) {
+            try disk.remove("\(path)/\(name)")
+        } catch {
+            guard error.code == DiskError.noEntry else { throw error }
+        }
     }
 
-    func finish() throws {
-        guard let (file, name, _) = open else { return }
-        try disk.sync(file)
-        try disk.rename("\(path)/\(name)\(Self.unfinished)", to: "\(path)/\(name)")
-        try disk.syncDirectory(path)
+    func removeUnfinished(where isChosen: (String) -> Bool) {
+        for name in (try? list()) ?? [] where name.hasSuffix(Self.unfinished) {
+            if isChosen(String(name.dropLast(Self.unfinished.count))) { try? remove(name) }
+        }
     }
+
+    var freeBytes: Int? {
+        // Some network file systems report a size of zero.
+        guard let room = FileSystemRoom(of: path), room.total > 0 else { return nil }
+        return room.free
+    }
+
+    func size(of name: String) -> Int {
+        var status = stat()
+        return stat("\(path)/\(name)", &status) == 0 ? Int(status.st_size) : 0
+    }
+}
+
+/// Why a backup could not be written or read.
+struct BackupError: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
 }

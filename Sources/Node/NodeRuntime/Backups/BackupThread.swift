@@ -18,7 +18,7 @@ enum BackupCommand: Sendable {
     case read(ConnectionID, Range<Int>)
     case close(ConnectionID)
     /// Copy one to where the node keeps backups.
-    case keep(LogPosition, KeptBackups, node: String, time: String)
+    case keep(BackupJob)
     case stop
 }
 
@@ -77,10 +77,9 @@ struct BackupLoop: ~Copyable {
             let piece = try? open[connection]?.file.read(at: bytes.lowerBound, count: bytes.count)
             tell(connection, piece?.count == bytes.count ? .piece(piece ?? []) : .absent)
         case .close(let connection): open[connection] = nil
-        case .keep(let position, let plan, let node, let time):
+        case .keep(let job):
             do {
-                let copy = BackupCopy(
-                    source: try store.read(position), plan: plan, node: node, time: time, reports: reports)
+                let copy = BackupCopy(source: try store.read(job.position), job: job, reports: reports)
                 _ = try startThread(named: "backup copy", owning: copy) { $0.run() }
             } catch { reports.deliver(.keptBackup(nil, failure: "\(error)")) }
         case .stop: return false

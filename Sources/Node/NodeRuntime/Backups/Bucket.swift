@@ -1,162 +1,208 @@
 // Backups in a bucket of Amazon's S3, or of another store with the same interface.
-import Curl
-import HTTP
-import Platform
-import Primitives
+import Synchronization
 
-/// Who asks a store, and where the store is.
-public struct BucketKeys: Sendable {
-    let key, secret, region: String
-    let token: String?
+/// What all threads that write to one bucket share.
+final class BucketSettings: Sendable {
+    let location: S3Location
+    let credentials: S3CredentialSource
+    let authorities: String?
+    /// Failed uploads that could not be aborted yet. The credentials may not be allowed to list them.
+    fileprivate let abandoned = Mutex<[Bucket.Upload]>([])
 
-    /// - Parameters:
-    ///   - key: the name of the key.
-    ///   - token: what a key that was lent needs.
-    ///   - region: where the store is, as it says itself.
-    public init(key: String, secret: String, token: String?, region: String) {
-        (self.key, self.secret, self.token, self.region) = (key, secret, token, region)
+    init(_ url: String, variables: VariableLookup) throws(BackupError) {
+        location = try S3Location(url, variables: variables)
+        credentials = try S3CredentialSource(variables: variables)
+        authorities = variables("AWS_CA_BUNDLE")
     }
 }
 
-/// A bucket, and a folder in it: `https://host/bucket/folder`.
-struct BucketAddress: Sendable {
-    let bucket: String
-    /// Ends with a slash, or is empty.
-    let folder: String
-
-    /// Nil for what is no such address.
-    init?(_ url: String) {
-        let parts = url.split(separator: "/", maxSplits: 4, omittingEmptySubsequences: false)
-        guard parts.count > 3, ["http:", "https:"].contains(parts[0]), parts[1].isEmpty, !parts[2].isEmpty,
-            !parts[3].isEmpty
-        else { return nil }
-        let folders = parts.dropFirst(4).flatMap { $0.split(separator: "/") }
-        // libcurl's releases do not agree on how other characters are signed.
-        guard ([parts[3]] + folders).allSatisfy({ encoded(String($0)) == $0 }) else { return nil }
-        bucket = parts[..<4].joined(separator: "/")
-        folder = folders.map { "\($0)/" }.joined()
-    }
-}
-
-/// The text as it stands in a URL.
-private func encoded(_ text: String) -> String {
-    var bytes: [UInt8] = []
-    Percent.encode(text.utf8, into: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
-}
-
-/// What a store did not do.
-private struct BucketError: Error, CustomStringConvertible {
-    let description: String
-}
-
-/// A folder in a bucket. Files go there in parts, as they come.
+/// A key prefix in a bucket. Small files take one request; others go in parts, as they come.
 final class Bucket: BackupPlace {
+    fileprivate struct Upload: Sendable {
+        let name, id: String
+    }
+
     /// Stores take no smaller parts, but for the last one.
     private static let partSize = 5 << 20
-    /// How often the store is asked for the same thing.
-    private static let attempts = 4
+    private static let maxAbandoned = 64
+    private static let maxPages = 100_000
 
-    private let address: BucketAddress
-    private let token: String?
-    private var client: HTTPClient
-    /// The files that were begun, each with what the store calls that.
-    private var uploads: [String: String] = [:]
-    private var name = ""
-    private var part: [UInt8] = []
-    /// What the store calls the parts that it has.
-    private var tags: [String] = []
+    private let settings: BucketSettings
+    private let client: S3Client
+    /// The address at which a listing has succeeded.
+    private var address: S3Location.Address?
 
-    init(_ address: BucketAddress, _ keys: BucketKeys) {
-        (self.address, token) = (address, keys.token)
-        client = HTTPClient(signer: HTTPSigner(key: keys.key, secret: keys.secret, region: keys.region))
+    init(_ settings: BucketSettings) {
+        self.settings = settings
+        client = S3Client(
+            credentials: settings.credentials, region: settings.location.region,
+            authorities: settings.authorities)
     }
 
-    func list() throws -> [String] {
-        let folder = "prefix=\(encoded(address.folder))"
-        var (names, next) = ([String](), "")
-        repeat {
-            let page = try ask("GET", query: "\(next)list-type=2&\(folder)").text
-            names += Self.elements("Key", of: page)
-            next = Self.elements("NextContinuationToken", of: page).first ?? ""
-            if !next.isEmpty { next = "continuation-token=\(encoded(next))&" }
-        } while !next.isEmpty
-        let begun = try ask("GET", query: "\(folder)&uploads=").text
-        let (keys, ids) = (Self.elements("Key", of: begun), Self.elements("UploadId", of: begun))
-        uploads = Dictionary(zip(keys.map(nameInFolder), ids)) { _, last in last }
-        return names.map(nameInFolder) + uploads.keys.map { $0 + Self.unfinished }
+    var freeBytes: Int? { nil }
+    func size(of name: String) -> Int { 0 }
+
+    // MARK: Listing
+
+    func list() throws -> [String] { try list(startingWith: "") }
+
+    private func list(startingWith start: String) throws(S3Error) -> [String] {
+        let first = address ?? settings.location.address
+        do throws(S3Error) {
+            return try list(startingWith: start, at: first)
+        } catch {
+            // A virtual host takes a path-style listing for a request for an object.
+            let mayBeOtherStyle =
+                first.bucketURL.hasSuffix("/")
+                ? (300..<500).contains(error.status) : error.code == "NoSuchKey"
+            guard address == nil, mayBeOtherStyle, let other = settings.location.alternative,
+                let names = try? list(startingWith: start, at: other)
+            else { throw error }
+            return names
+        }
     }
 
-    private func nameInFolder(_ key: String) -> String { String(key.dropFirst(address.folder.count)) }
+    private func list(startingWith start: String, at address: S3Location.Address) throws(S3Error) -> [String]
+    {
+        var request = S3Client.Request(
+            action: "ListObjectsV2", method: "GET", url: address.bucketURL,
+            query: ["delimiter": "/", "list-type": "2", "prefix": address.prefix + start])
+        var names: [String] = []
+        try forEachPage(of: &request, markers: ["NextContinuationToken": "continuation-token"]) { page in
+            names += page.values("Key").compactMap { Self.name(of: $0, at: address) }
+        }
+        self.address = address
+        return names
+    }
+
+    /// `markers` maps the elements that say where the next page begins to their query parameters.
+    private func forEachPage(
+        of request: inout S3Client.Request, markers: [String: String], _ body: (S3Document) -> Void
+    ) throws(S3Error) {
+        for _ in 0..<Self.maxPages {
+            let page = try client.send(request).document
+            guard !page.has("ListAllMyBucketsResult") else {
+                throw S3Error(status: 404, description: "the URL names no bucket (\(request.action))")
+            }
+            body(page)
+            let previous = request.query
+            for (element, parameter) in markers { request.query[parameter] = page.value(element) }
+            let hasMarker = markers.values.contains { request.query[$0] != nil }
+            guard page.value("IsTruncated").map({ $0 == "true" }) ?? hasMarker else { return }
+            guard hasMarker, request.query != previous else { break }
+        }
+        throw S3Error(description: "the store's listing does not end (\(request.action))")
+    }
+
+    /// Nil for keys outside the prefix or below it, which some stores list in spite of the delimiter.
+    private static func name(of key: String, at address: S3Location.Address) -> String? {
+        let name = key.dropFirst(address.prefix.count)
+        return key.hasPrefix(address.prefix) && !name.contains("/") ? String(name) : nil
+    }
+
+    // MARK: Deleting
 
     func remove(_ name: String) throws {
-        guard name.hasSuffix(Self.unfinished) else { return _ = try ask("DELETE", name) }
-        let name = String(name.dropLast(Self.unfinished.count))
-        _ = try ask("DELETE", name, query: upload(of: name))
-        uploads[name] = nil
-    }
-
-    func begin(_ name: String) throws {
-        let answer = try ask("POST", name, query: "uploads=", [])
-        uploads[name] = Self.elements("UploadId", of: answer.text).first
-        (self.name, part, tags) = (name, [], [])
-    }
-
-    func append(_ piece: [UInt8]) throws {
-        part += piece
-        if part.count >= Self.partSize { try sendPart() }
-    }
-
-    func finish() throws {
-        if !part.isEmpty { try sendPart() }
-        let parts = tags.enumerated().map {
-            "<Part><PartNumber>\($0.offset + 1)</PartNumber><ETag>\($0.element)</ETag></Part>"
+        do throws(S3Error) {
+            try client.send(request("DeleteObject", "DELETE", name))
+        } catch {
+            guard error.code == "NoSuchKey" else { throw error }
         }
-        let list = "<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>"
-        _ = try ask("POST", name, query: upload(of: name), Array(list.utf8))
-        uploads[name] = nil
     }
 
-    private func sendPart() throws {
-        let answer = try ask("PUT", name, query: "partNumber=\(tags.count + 1)&\(upload(of: name))", part)
-        tags.append(answer.tag)
-        part.removeAll(keepingCapacity: true)
-    }
-
-    private func upload(of name: String) -> String { "uploadId=\(encoded(uploads[name] ?? ""))" }
-
-    /// Asks the store, again if it fails. The query is signed as it stands, so its names have to be in order.
-    private func ask(
-        _ method: String, _ name: String? = nil, query: String = "", _ body: [UInt8]? = nil
-    ) throws(BucketError) -> (text: String, tag: String) {
-        let path = name.map { "/\(address.folder)\($0)" } ?? ""
-        var call = HTTPCall(method, "\(address.bucket)\(path)\(query.isEmpty ? "" : "?")\(query)", body: body)
-        call.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
-        if let token { call.headers.append(("x-amz-security-token", token)) }
-        if body != nil { call.headers.append(("Content-Type", "application/octet-stream")) }
-        call.timeout = .seconds(300)
-        var failure = ""
-        for attempt in 0..<Self.attempts {
-            if attempt > 0 { CurrentThread.sleep(for: .milliseconds(500 << attempt)) }
-            do throws(CurlError) {
-                let answer = try client.perform(call)
-                let text = String(decoding: answer.body, as: UTF8.self)
-                // A store may fail after it has begun to answer: then the text says so.
-                let error = Self.elements("Code", of: text).first
-                if answer.status < 300, error == nil { return (text, answer.field("etag") ?? "") }
-                failure = "\(answer.status) \(error ?? "") \(Self.elements("Message", of: text).first ?? "")"
-                if (300..<500).contains(answer.status) { break }
-            } catch {
-                failure = error.reason
+    func removeUnfinished(where isChosen: (String) -> Bool) {
+        let known = settings.abandoned.withLock { uploads in
+            defer { uploads = [] }
+            return uploads
+        }
+        known.forEach(abort)
+        guard let address else { return }
+        var request = S3Client.Request(
+            action: "ListMultipartUploads", method: "GET", url: address.bucketURL,
+            query: ["delimiter": "/", "prefix": address.prefix, "uploads": ""], attempts: 2)
+        var listed: [Upload] = []
+        // This needs a permission that many policies lack, and that backups can do without.
+        let markers = ["NextKeyMarker": "key-marker", "NextUploadIdMarker": "upload-id-marker"]
+        try? forEachPage(of: &request, markers: markers) { page in
+            for (key, id) in zip(page.values("Key"), page.values("UploadId")) {
+                if let name = Self.name(of: key, at: address) { listed.append(Upload(name: name, id: id)) }
             }
         }
-        throw BucketError(description: failure)
+        for upload in listed where isChosen(upload.name) { abort(upload) }
     }
 
-    /// What the elements with this name hold. Names of backups have nothing that XML would write otherwise.
-    private static func elements(_ name: String, of text: String) -> [String] {
-        text.split(separator: "<\(name)>", omittingEmptySubsequences: false).dropFirst().map {
-            String($0.prefix { $0 != "<" })
+    private func abort(_ upload: Upload) {
+        var request = request("AbortMultipartUpload", "DELETE", upload.name, ["uploadId": upload.id])
+        request.attempts = 2
+        do throws(S3Error) {
+            try client.send(request)
+        } catch {
+            guard error.status != 404 else { return }
+            settings.abandoned.withLock {
+                $0 = Array(($0.filter { $0.id != upload.id } + [upload]).suffix(Self.maxAbandoned))
+            }
         }
+    }
+
+    // MARK: Writing
+
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
+        var (isAtEnd, tags) = (false, [String]())
+        func nextPart() throws -> [UInt8] {
+            // A file has at most 10,000 parts, so later ones are larger.
+            let size = Self.partSize * (1 + tags.count / 1_000)
+            var part: [UInt8] = []
+            while !isAtEnd, part.count < size {
+                if let piece = try next() { part += piece } else { isAtEnd = true }
+            }
+            return part
+        }
+        var part = try nextPart()
+        if isAtEnd {
+            try client.send(request("PutObject", "PUT", name, body: part))
+            return
+        }
+        let created = try client.send(
+            request("CreateMultipartUpload", "POST", name, ["uploads": ""], body: []))
+        guard let id = created.document.value("UploadId") else {
+            throw BackupError("the store returned no upload id (CreateMultipartUpload)")
+        }
+        let upload = Upload(name: name, id: id)
+        do {
+            while !part.isEmpty {
+                let query = ["partNumber": "\(tags.count + 1)", "uploadId": id]
+                tags.append(try client.send(request("UploadPart", "PUT", name, query, body: part)).etag ?? "")
+                part = try nextPart()
+            }
+            try complete(upload, tags: tags)
+        } catch {
+            abort(upload)
+            throw error
+        }
+    }
+
+    private func complete(_ upload: Upload, tags: [String]) throws {
+        let parts = tags.enumerated().map { offset, tag in
+            "<Part><PartNumber>\(offset + 1)</PartNumber><ETag>\(S3Document.escaped(tag))</ETag></Part>"
+        }
+        let body = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
+        var failure: S3Error
+        do throws(S3Error) {
+            let document = try client.send(
+                request("CompleteMultipartUpload", "POST", upload.name, ["uploadId": upload.id], body: body)
+            ).document
+            if document.has("CompleteMultipartUploadResult") { return }
+            failure = S3Error(description: "the store did not confirm the upload (CompleteMultipartUpload)")
+        } catch { failure = error }
+        // An attempt whose response was lost or cut short may have succeeded.
+        guard (try? list(startingWith: upload.name))?.contains(upload.name) == true else { throw failure }
+    }
+
+    private func request(
+        _ action: String, _ method: String, _ name: String, _ query: [String: String] = [:],
+        body: [UInt8]? = nil
+    ) -> S3Client.Request {
+        S3Client.Request(
+            action: action, method: method, url: settings.location.url(of: name), query: query, body: body)
     }
 }

@@ -1,111 +1,231 @@
 // Backups that a node writes by itself, every so often, best to another machine.
+import API
 import Consensus
+import Findings
 import NodeCore
 import Platform
 public import Primitives
 import Replication
 import Store
 import Telemetry
+import WAL
 
 /// Which backups a node keeps by itself.
 public struct KeptBackups: Sendable {
     /// Where, as the operator says it.
     let place: String
-    /// Nil: a folder.
-    private let bucket: (address: BucketAddress, keys: BucketKeys)?
+    /// Nil: a directory.
+    private let bucket: BucketSettings?
     /// How often one is written.
     let interval: Instant.Span
-    /// How many stay; older ones of this node are removed.
-    let count: Int
+    let retention: BackupRetention
 
-    /// Backups in a folder, which is made if it is missing, or in a bucket, `https://host/bucket/folder`. Nil
-    /// for a bucket without keys, or with other characters than letters, digits and `.-_~`.
-    public init?(to place: String, keys: BucketKeys?, every interval: Instant.Span, count: Int) {
-        (self.place, self.interval, self.count) = (place, interval, count)
-        guard place.hasPrefix("http://") || place.hasPrefix("https://") else {
+    /// Backups in a directory, which is created if it is missing, or at the URL of a bucket, for which the
+    /// `AWS_…` variables are read.
+    public init(
+        to place: String, every interval: Instant.Span, count: Int, variables: VariableLookup
+    ) throws(StartError) {
+        guard !place.isEmpty else { throw .usage("--backup-to is empty: give a directory or a bucket") }
+        (self.place, self.interval) = (place, interval)
+        retention = BackupRetention(count: count, interval: interval)
+        guard place.firstRange(of: "://") != nil else {
             bucket = nil
             return
         }
-        guard let address = BucketAddress(place), let keys else { return nil }
-        bucket = (address, keys)
+        do throws(BackupError) {
+            bucket = try BucketSettings(place, variables: variables)
+        } catch {
+            // The URL is left out: it may hold a password.
+            throw .usage("--backup-to: \(error)")
+        }
+    }
+
+    /// How often changes are copied: sixty times as often as backups are written, but once a second at most.
+    var changesInterval: Instant.Span {
+        max(.seconds(1), Instant.Span(nanoseconds: interval.nanoseconds / 60))
     }
 
     func open() throws -> any BackupPlace {
-        if let bucket { Bucket(bucket.address, bucket.keys) } else { try BackupFolder(place) }
+        if let bucket { Bucket(bucket) } else { try BackupFolder(place) }
     }
 }
 
-/// What is there after one was written.
-struct KeptBackup: Sendable {
-    /// The last entry that it holds.
-    let last: LogIndex
-    /// The last one of the changes that this node has copied.
-    let copied: LogIndex?
+/// A full backup that incremental files can follow.
+struct BackupBase: Sendable {
+    /// What a file system needs beyond a backup's own bytes.
+    static let spareBytes = 64 << 10
+
+    let id: BaseID
+    let bytes: Int
+}
+
+/// The progress of a full backup.
+enum KeptBackup: Sendable {
+    /// The destination was listed. `copied` is the last entry in this node's incremental files; `isFirst`
+    /// means that it has no full backup there.
+    case began(BackupBase, copied: LogIndex?, isFirst: Bool)
+    /// The backup is there. `untagged` counts the files of earlier releases with this node's name.
+    case finished(BackupBase, retentionFailure: String?, untagged: Int)
 }
 
 /// How far the node is with them.
 struct BackupClock {
     /// After a failure the next one is tried that soon.
     static let pause = Instant.Span.seconds(60)
+    /// A node may be out of service for so long, as in an election, before its backups count as failed.
+    static let grace = Instant.Span.seconds(5)
 
     let plan: KeptBackups
-    /// When something is to be done; not while a backup is being written.
+    /// When the node next checks whether it is current and a backup is due.
     var next: Instant
+    var due: Instant
+    /// When the last one became due.
+    var dueSince = (instant: Instant.zero, time: WallTime(milliseconds: 0))
     /// The entry that the one which is due has to hold; nil until it is due.
     var wanted: LogIndex?
-    /// Since when it is due.
-    var dueSince = Instant.zero
+    var isCopying = false
+    /// The newest backup that is written or being written; nil after a failure that leaves none.
+    var base: BackupBase?
+    /// The newest one that this process has completed.
+    var written: BackupBase?
+    /// Whether the destination had no backup of this node when the last one began.
+    var isFirst = false
     var lastSuccess: Instant?
-    var hasFailed = false
+    var notCurrentSince: Instant?
     /// Whether the log does not reach back to the last changes that were copied.
     var hasGap = false
+    var isOverdue = false
+    var staleFailure, copyFailure, changesFailure, retentionFailure: String?
 
-    /// A time as it stands in the names of files, which sort by it.
-    static func name(of time: WallTime) -> String { time.rfc3339.prefix { $0 != "." }.filter { $0 != ":" } }
+    init(plan: KeptBackups, next: Instant) { (self.plan, self.next, due) = (plan, next, next) }
+
+    /// Why the backups can't be relied on; nil if they can.
+    var failure: String? { staleFailure ?? copyFailure ?? changesFailure }
+
+    func figures(since start: Instant, at now: Instant) -> BackupFigures {
+        BackupFigures(
+            place: plan.place, interval: plan.interval, failure: failure, age: lastSuccess.map { now - $0 },
+            uptime: now - start)
+    }
 }
 
 extension NodeLoop {
+    var backupOwner: BackupOwner {
+        // A directory without a number gets a new one with each start, which can only delete too little.
+        BackupOwner(
+            node: configuration.name, writer: entitlement.standing?.disk ?? incarnation,
+            history: node.replica.keyspace.historyID)
+    }
+
+    /// Why this node's state may not be the cluster's: the checks of `/readyz` that can mean that.
+    private var reasonNotCurrent: String? {
+        status().checks.first {
+            !$0.isPassing && $0.probes.contains(.readyz) && !["disk", "vote", "draining"].contains($0.name)
+        }?.reason
+    }
+
     /// Has a backup written when it is time, with everything that was there then.
     func progressKeptBackups() {
-        guard var clock = backupClock, clock.next <= now else { return }
+        guard let next = backupClock?.next, next <= now, var clock = backupClock else { return }
         defer { backupClock = clock }
-        if clock.wanted == nil { (clock.wanted, clock.dueSince) = (node.replica.keyspace.appliedIndex, now) }
+        clock.next = now + .seconds(1)
+        let isOverdue = clock.figures(since: startedAt, at: now).isOverdue
+        if isOverdue, !clock.isOverdue, clock.failure == nil {
+            report(.warning("no backup in \(clock.plan.place): it is overdue, and still being written"))
+        }
+        clock.isOverdue = isOverdue
+        guard checkCurrency(&clock), !clock.isCopying else { return }
+        guard clock.due <= now else {
+            clock.next = min(clock.next, clock.due)
+            return
+        }
+        if clock.wanted == nil {
+            (clock.wanted, clock.dueSince) = (node.replica.keyspace.appliedIndex, (now, wall))
+        }
         let newest = node.replica.checkpoint.position
         guard let wanted = clock.wanted, newest.index >= wanted else {
             node.wantCheckpoint(at: now, wall: wall)
-            clock.next = now + .seconds(1)
-            if now - clock.dueSince > BackupClock.pause { fail(&clock, "no snapshot could be written") }
+            clock.next = now + .milliseconds(250)
+            if now - clock.dueSince.instant > BackupClock.pause {
+                fail(&clock, "no snapshot could be written")
+            }
             return
         }
-        (clock.wanted, clock.next) = (nil, .never)
-        backups.deliver(
-            .keep(newest, clock.plan, node: configuration.name, time: BackupClock.name(of: wall)))
+        // From here on an earlier time means that another backup was asked for meanwhile.
+        (clock.wanted, clock.isCopying, clock.due) = (nil, true, .never)
+        let job = BackupJob(
+            position: newest, plan: clock.plan, owner: backupOwner, time: clock.dueSince.time,
+            changesSince: keptChanges?.writingSince
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000),
+            isRepeat: clock.written?.id.position == newest)
+        backups.deliver(.keep(job))
     }
 
-    /// A backup was written, or why it was not.
-    func takeKept(_ backup: KeptBackup?, _ failure: String?) {
+    /// A node that is not current writes no full backup: it would look fresh, and push out older ones.
+    private func checkCurrency(_ clock: inout BackupClock) -> Bool {
+        guard let reason = reasonNotCurrent else {
+            if clock.staleFailure != nil { report(.notice("this node is current again: backups resume")) }
+            (clock.notCurrentSince, clock.staleFailure) = (nil, nil)
+            return true
+        }
+        let since = clock.notCurrentSince ?? now
+        (clock.notCurrentSince, clock.wanted) = (since, nil)
+        guard now - since >= BackupClock.grace else { return false }
+        let failure = "this node may not have the cluster's current state: \(reason)"
+        if clock.staleFailure == nil { report(.warning("no backup in \(clock.plan.place): \(failure)")) }
+        clock.staleFailure = failure
+        return false
+    }
+
+    /// A backup has begun or was written, or why it was not.
+    func takeKept(_ progress: KeptBackup?, _ failure: String?) {
         guard var clock = backupClock else { return }
         defer { backupClock = clock }
-        if let failure { return fail(&clock, failure) }
-        (clock.hasFailed, clock.lastSuccess) = (false, now)
-        if let backup { beginChanges(after: backup, &clock) }
-        clock.next = max(now, clock.dueSince + clock.plan.interval)
+        switch progress {
+        case nil: fail(&clock, failure ?? "")
+        case .began(let base, let copied, let isFirst):
+            (clock.base, clock.isFirst) = (base, isFirst)
+            beginChanges(after: base, copied: clock.hasGap ? nil : copied)
+            if clock.hasGap { (clock.hasGap, clock.changesFailure) = (false, nil) }
+        case .finished(let base, let retentionFailure, let untagged):
+            let place = clock.plan.place
+            if clock.copyFailure != nil { report(.notice("a backup was written to \(place) again")) }
+            if let retentionFailure, clock.retentionFailure == nil {
+                report(.warning("expired backups in \(place) can't be deleted: \(retentionFailure)"))
+            }
+            if untagged > 0, clock.written == nil {
+                report(
+                    .notice(
+                        "\(untagged) files in \(place) are from an earlier release and may be another "
+                            + "cluster's, so retention leaves them: delete them when they have expired"
+                    ))
+            }
+            (clock.copyFailure, clock.retentionFailure, clock.isOverdue) = (nil, retentionFailure, false)
+            (clock.written, clock.lastSuccess, clock.isCopying) = (base, now, false)
+            clock.due = min(clock.due, clock.dueSince.instant + clock.plan.interval)
+            clock.next = min(clock.next, clock.due)
+            keptChanges?.maySkip = clock.changesFailure != nil
+        }
     }
 
     private func fail(_ clock: inout BackupClock, _ reason: String) {
         report(.warning("no backup in \(clock.plan.place): \(reason)"))
-        clock.hasFailed = true
-        doctor.backupFailure = reason
-        (clock.wanted, clock.next) = (nil, now + min(BackupClock.pause, clock.plan.interval))
+        (clock.copyFailure, clock.wanted, clock.isCopying) = (reason, nil, false)
+        clock.base = clock.written ?? (clock.isFirst ? nil : clock.base)
+        clock.due = now + min(BackupClock.pause, clock.plan.interval)
     }
 }
 
 /// The series of these backups.
 struct BackupMetrics {
-    private let failed, age, interval: Metrics.Gauge
+    private let failed, retentionFailed, age, interval: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
-        failed = metrics.gauge("parley_backup_failed", help: "1 if the last backup could not be written.")
+        failed = metrics.gauge(
+            "parley_backup_failed",
+            help: "1 if the last backup or incremental file failed, is overdue, or the node is not current.")
+        retentionFailed = metrics.gauge(
+            "parley_backup_retention_failed", help: "1 if expired backups could not be deleted.")
         age = metrics.gauge(
             "parley_backup_age_seconds",
             help: "Time since the last backup, or the start of the node; 0 if it keeps none.")
@@ -114,7 +234,8 @@ struct BackupMetrics {
     }
 
     func set(_ clock: BackupClock, since start: Instant, at now: Instant, in metrics: inout Metrics) {
-        metrics.set(failed, to: clock.hasFailed ? 1 : 0)
+        metrics.set(failed, to: clock.failure != nil || clock.isOverdue ? 1 : 0)
+        metrics.set(retentionFailed, to: clock.retentionFailure != nil ? 1 : 0)
         metrics.set(age, to: (now - (clock.lastSuccess ?? start)).seconds)
         metrics.set(interval, to: clock.plan.interval.seconds)
     }

@@ -31,7 +31,7 @@ public func verifyBackup(
 /// as they were at `time` (RFC 3339), if that is not nil.
 public func restoreBackup(
     _ path: String, into configuration: NodeConfiguration, at time: String? = nil,
-    telling tell: BackupListener = { _, _, _ in }
+    changes: String? = nil, telling tell: BackupListener = { _, _, _ in }
 ) throws(StartError) -> BackupSummary {
     let instant = time.flatMap { parseInstant(Array($0.utf8)) }
     if let time, instant == nil { throw .usage("--at \"\(time)\" is no time such as 2026-11-22T10:00:00Z") }
@@ -44,8 +44,7 @@ public func restoreBackup(
                 + "parley serve")
     }
     if let instant, instant > backup.summary.time {
-        let folder = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
-        do { try backup.goOn(to: instant, with: folder) } catch let error as StartError {
+        do { try backup.goOn(to: instant, from: path, in: changes) } catch let error as StartError {
             throw error
         } catch { throw .failure("\(error)") }
     } else if let instant {
@@ -87,18 +86,14 @@ struct LoadedBackup {
 
 func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBackup {
     do {
-        let disk = PosixDisk()
-        let file = try disk.open(path)
-        defer { disk.close(file) }
-        var reader = Store.CheckpointReader()
-        var (buffer, offset) = ([UInt8](repeating: 0, count: 1 << 20), 0)
-        let size = try disk.size(of: file)
+        let input = try BackupInput(path)
+        var (reader, offset) = (Store.CheckpointReader(), 0)
         while true {
-            tell("read", offset, size)
-            let count = try disk.read(file, at: offset, into: &buffer)
-            if count == 0 { break }
-            try reader.receive(Array(buffer[..<count]))
-            offset += count
+            tell("read", offset, input.size)
+            let piece = try input.read(upTo: 1 << 20)
+            if piece.isEmpty { break }
+            try reader.receive(piece)
+            offset += piece.count
         }
         let keyspace = try reader.finish()
         guard let header = reader.header else { throw CheckpointError.truncated }

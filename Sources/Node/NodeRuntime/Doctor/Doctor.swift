@@ -25,8 +25,6 @@ final class Doctor {
 
     /// How the peers' names are found, where that is slow or in vain.
     var names: [NodeID: NameFigures] = [:]
-    /// Why the last backup could not be written.
-    var backupFailure: String?
     /// The others are being asked.
     var consultation: Consultation?
     /// How many questions to others how they are there were.

@@ -57,14 +57,7 @@ extension NodeLoop {
         if let files = configuration.tls, let end = secrets?.certificateEnd {
             figures.append(CertificateFigures(file: files.certificate, end: end))
         }
-        if let clock = backupClock {
-            let copyFailure = keptChanges?.hasFailed == true ? "the changes since could not be copied" : nil
-            figures.append(
-                BackupFigures(
-                    place: clock.plan.place, interval: clock.plan.interval,
-                    failure: clock.hasFailed ? doctor.backupFailure : copyFailure,
-                    age: clock.lastSuccess.map { now - $0 }, uptime: now - startedAt))
-        }
+        if let clock = backupClock { figures.append(clock.figures(since: startedAt, at: now)) }
         return figures
     }
 

@@ -455,7 +455,9 @@ final class NodeLoop {
             room.isLogShort = isShort
             room.nextLook = .zero
             return
-        case .cut: waiters.isStirred = true  // The newest checkpoint counts from now on.
+        case .cut:
+            waiters.isStirred = true  // The newest checkpoint counts from now on.
+            keptChanges?.logWasCut(at: now)
         case .read: break
         }
         step(.log(news))

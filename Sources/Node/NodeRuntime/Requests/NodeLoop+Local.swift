@@ -82,10 +82,7 @@ extension NodeLoop {
             metrics.note(datagrams.status(roster, at: now))
             if let faults { metrics.note(faults.table) }
             if let secrets { metrics.note(secrets) }
-            if var clock = backupClock {
-                clock.hasFailed = clock.hasFailed || keptChanges?.hasFailed == true
-                metrics.note(clock, since: startedAt, at: now)
-            }
+            if let clock = backupClock { metrics.note(clock, since: startedAt, at: now) }
             let look = StatusMetrics.Look(
                 status: status, server: server.counters, connections: server.openConnections,
                 connectionLimit: server.maxConnections, requests: requests.count, waiters: waiters.count)

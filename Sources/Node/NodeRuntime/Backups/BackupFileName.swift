@@ -1,0 +1,84 @@
+// The names of scheduled backups and of their incremental files.
+import API
+import Primitives
+
+/// `TIME.TAG.INDEX-TERM.NODE.parley` or `TIME.TAG.FIRST-LAST.NODE.changes`.
+///
+/// Earlier releases wrote no tag. They do not recognise names with one, so they never delete those files.
+struct BackupFileName: Equatable, Sendable {
+    enum Content: Equatable, Sendable {
+        /// The whole state after this log entry.
+        case full(index: UInt64, term: UInt64)
+        /// These log entries.
+        case changes(first: UInt64, last: UInt64)
+    }
+
+    /// In whole seconds.
+    let time: WallTime
+    /// See ``BackupOwner/tag``; nil in the names of earlier releases.
+    let tag: UInt64?
+    let content: Content
+    let node: String
+
+    init(time: WallTime, tag: UInt64?, _ content: Content, node: String) {
+        self.time = WallTime(milliseconds: time.milliseconds / 1_000 * 1_000)
+        (self.tag, self.content, self.node) = (tag, content, node)
+    }
+
+    /// Returns nil for any name that Parley would not have written.
+    init?(_ name: String) {
+        var parts = name.split(separator: ".", omittingEmptySubsequences: false)[...]
+        guard let stamp = parts.popFirst().map({ Array($0.utf8) }), stamp.count == 17,
+            let suffix = parts.popLast(), parts.count >= 2
+        else { return nil }
+        let clock = [stamp[..<13], stamp[13..<15], stamp[15...]].joined(separator: ":".utf8)
+        let tag = parts.first.flatMap { UInt64($0, radix: 16) }
+        if tag != nil { parts.removeFirst() }
+        let numbers = parts.removeFirst().split(separator: "-").compactMap { UInt64($0) }
+        guard let time = parseInstant(Array(clock) + Array("Z".utf8)), numbers.count == 2, !parts.isEmpty
+        else { return nil }
+        let content: Content =
+            suffix == "parley"
+            ? .full(index: numbers[0], term: numbers[1]) : .changes(first: numbers[0], last: numbers[1])
+        self.init(time: time, tag: tag, content, node: parts.joined(separator: "."))
+        guard text == name else { return nil }
+    }
+
+    var text: String {
+        let stamp = String(time.rfc3339.prefix { $0 != "." }.filter { $0 != ":" })
+        let start = tag.map { "\(stamp).\(hexadecimal($0, digits: 16))" } ?? stamp
+        switch content {
+        case .full(let index, let term): return "\(start).\(index)-\(term).\(node).parley"
+        case .changes(let first, let last): return "\(start).\(first)-\(last).\(node).changes"
+        }
+    }
+
+    var isFull: Bool { if case .full = content { true } else { false } }
+
+    /// The first log entry in the file.
+    var first: UInt64 { if case .changes(let first, _) = content { first } else { 0 } }
+
+    /// The last log entry in the file.
+    var last: UInt64 {
+        switch content {
+        case .full(let last, _), .changes(_, let last): last
+        }
+    }
+}
+
+/// The node that writes backups. Cluster and node names repeat, so ownership rests on random numbers.
+struct BackupOwner: Sendable {
+    let node: String
+    /// The random number of the node's data directory.
+    let writer: UInt64
+    let history: HistoryID?
+
+    /// The history where there is one, so that a node still owns its files after it has lost its disk.
+    var tag: UInt64 { history?.rawValue ?? writer }
+
+    func owns(_ file: BackupFileName) -> Bool { file.node == node && (file.tag == tag || file.tag == writer) }
+
+    func name(_ content: BackupFileName.Content, at time: WallTime) -> BackupFileName {
+        BackupFileName(time: time, tag: tag, content, node: node)
+    }
+}

@@ -1,0 +1,30 @@
+// Which of a node's own backup files may be deleted.
+import Primitives
+
+/// Keeps the newest `count` backups, and all that are needed to restore any instant of the last `span`.
+///
+/// The count alone is not enough: restarts and gaps in the incremental files cause extra backups.
+struct BackupRetention: Sendable {
+    var count: Int
+    /// In milliseconds.
+    let span: Int64
+
+    /// The span is what `count` backups at this interval cover.
+    init(count: Int, interval: Instant.Span) {
+        self.count = count
+        span = interval.milliseconds * Int64(count - 1)
+    }
+
+    /// Returns the expired files, oldest first, each backup before the incremental files that follow it.
+    func expired(_ files: [BackupFileName], at now: WallTime) -> [BackupFileName] {
+        // Files from the future, after the clock was set back, are neither counted nor deleted.
+        let files = files.filter { $0.time <= now }
+        let backups = files.filter(\.isFull).sorted { ($0.time, $0.last) > ($1.time, $1.last) }
+        let start = WallTime(milliseconds: now.milliseconds - span)
+        let covering = backups.firstIndex { $0.time <= start }.map { $0 + 1 } ?? backups.count
+        let kept = max(count, covering)
+        guard let oldest = backups.prefix(kept).map(\.last).min() else { return [] }
+        let changes = files.filter { !$0.isFull && $0.last <= oldest }
+        return (Array(backups.dropFirst(kept)) + changes).sorted { ($0.last, $1.first) < ($1.last, $0.first) }
+    }
+}

@@ -1,0 +1,75 @@
+// Credentials for a bucket, from the variables and the file that Amazon's own tools read.
+import Glibc
+import Platform
+
+struct S3Credentials: Equatable, Sendable {
+    let key, secret: String
+    /// The session token of temporary credentials.
+    let token: String?
+}
+
+extension S3Credentials {
+    /// Reads one profile of a shared credentials file; nil if it lacks the key or the secret.
+    init?(file bytes: [UInt8], profile: String) {
+        func trimmed(_ text: Substring) -> String {
+            let start = text.drop(while: \.isWhitespace)
+            return String(start.dropLast(start.reversed().prefix(while: \.isWhitespace).count))
+        }
+        let text = String(
+            decoding: bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0), as: UTF8.self)
+        var (values, isInProfile) = ([String: String](), false)
+        for line in text.split(whereSeparator: \.isNewline).map(trimmed) {
+            if line.hasPrefix("[") {
+                isInProfile = trimmed(line.dropFirst().prefix { $0 != "]" }) == profile
+            } else if isInProfile, let equals = line.firstIndex(of: "=") {
+                let value = trimmed(line[equals...].dropFirst())
+                values[trimmed(line[..<equals]).lowercased()] = value.isEmpty ? nil : value
+            }
+        }
+        guard let key = values["aws_access_key_id"], let secret = values["aws_secret_access_key"] else {
+            return nil
+        }
+        self.init(key: key, secret: secret, token: values["aws_session_token"])
+    }
+}
+
+/// Where credentials come from. No metadata service is ever contacted.
+enum S3CredentialSource: Equatable, Sendable {
+    case fixed(S3Credentials)
+    /// Read again for each request, so that another program can rotate them.
+    case file(path: String, profile: String)
+
+    init(variables: VariableLookup) throws(BackupError) {
+        let (key, secret) = (variables("AWS_ACCESS_KEY_ID"), variables("AWS_SECRET_ACCESS_KEY"))
+        if let key, let secret {
+            self = .fixed(S3Credentials(key: key, secret: secret, token: variables("AWS_SESSION_TOKEN")))
+            return
+        }
+        // A file that was named may appear later, which must not keep the node from starting.
+        let standard = variables("HOME").map { "\($0)/.aws/credentials" }
+        let path =
+            variables("AWS_SHARED_CREDENTIALS_FILE") ?? standard.flatMap { access($0, F_OK) == 0 ? $0 : nil }
+        guard key == nil, secret == nil, let path else {
+            throw BackupError(
+                "a bucket needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither of them and a "
+                    + "credentials file (AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials)")
+        }
+        self = .file(path: path, profile: variables("AWS_PROFILE") ?? "default")
+    }
+
+    func load() throws(BackupError) -> S3Credentials {
+        switch self {
+        case .fixed(let credentials): return credentials
+        case .file(let path, let profile):
+            let bytes: [UInt8]
+            do throws(SystemError) {
+                bytes = try Files.open(path, .read).read(at: 0, count: 256 << 10)
+            } catch { throw BackupError("can't read the credentials in \(path): \(error.reason)") }
+            guard let credentials = S3Credentials(file: bytes, profile: profile) else {
+                throw BackupError(
+                    "\(path) has no aws_access_key_id and aws_secret_access_key for the profile [\(profile)]")
+            }
+            return credentials
+        }
+    }
+}

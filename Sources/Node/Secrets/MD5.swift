@@ -1,0 +1,13 @@
+// MD5, for protocols that require it as a checksum. It protects no secret.
+
+import COpenSSL
+
+extension Secret {
+    /// The MD5 of some bytes; nil if OpenSSL is configured without it.
+    public static func md5(_ bytes: [UInt8]) -> [UInt8]? {
+        guard let algorithm = EVP_MD_fetch(nil, "MD5", "-fips") else { return nil }
+        defer { EVP_MD_free(algorithm) }
+        var digest = [UInt8](repeating: 0, count: 16)
+        return EVP_Digest(bytes, bytes.count, &digest, nil, algorithm, nil) == 1 ? digest : nil
+    }
+}

@@ -1,0 +1,176 @@
+import Consensus
+import Platform
+import Primitives
+import Store
+import Testing
+import WAL
+
+@testable import NodeRuntime
+
+private func minute(_ number: Int) -> WallTime {
+    WallTime(milliseconds: 1_800_000_000_000 + Int64(number) * 60_000)
+}
+
+private let owner = BackupOwner(node: "n1", writer: 1, history: HistoryID(2))
+
+private func full(_ index: UInt64, at time: Int, by owner: BackupOwner = owner) -> BackupFileName {
+    owner.name(.full(index: index, term: 1), at: minute(time))
+}
+
+private func changes(_ first: UInt64, _ last: UInt64, at time: Int) -> BackupFileName {
+    owner.name(.changes(first: first, last: last), at: minute(time))
+}
+
+/// A destination in memory with a capacity in bytes.
+private final class MemoryPlace: BackupPlace {
+    var sizes: [String: Int] = [:]
+    var capacity = Int.max
+    var locked: Set<String> = []
+
+    var freeBytes: Int? { capacity - sizes.values.reduce(0, +) }
+    func size(of name: String) -> Int { sizes[name] ?? 0 }
+    func list() -> [String] { Array(sizes.keys) }
+    func removeUnfinished(where isChosen: (String) -> Bool) {}
+
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
+        var size = 0
+        while let piece = try next() { size += piece.count }
+        guard size <= freeBytes ?? 0 else { throw BackupError("full") }
+        sizes[name] = size
+    }
+
+    func remove(_ name: String) throws {
+        guard !locked.contains(name) else { throw BackupError("locked") }
+        sizes[name] = nil
+    }
+}
+
+@Suite struct BackupRetentionTests {
+    private let retention = BackupRetention(count: 3, interval: .seconds(600))
+    private let folder: Folder
+
+    init() throws { folder = try Folder() }
+
+    /// Writes a backup of 100 entries at minute 100; returns why retention failed.
+    @discardableResult
+    private func copy(to place: any BackupPlace, keep: Int = 1, isDamaged: Bool = false) throws -> String? {
+        let store = CheckpointStore(disk: PosixDisk(), directory: folder.path)
+        let position = LogPosition(index: LogIndex(100), term: Term(1))
+        var source = Store.CheckpointWriter(keyspace(100, valueBytes: 1_000), cluster: ClusterID(7))
+        var bytes: [UInt8] = []
+        while let piece = source.next() { bytes += piece }
+        if isDamaged { bytes[bytes.count - 50] ^= 1 }
+        var file = try store.write(position, from: .own)
+        try file.append(bytes)
+        _ = try file.finish()
+        let job = BackupJob(
+            position: position,
+            plan: try KeptBackups(to: "x", every: .seconds(600), count: keep) { _ in nil },
+            owner: owner, time: minute(100), changesSince: minute(99), isRepeat: false)
+        let copy = BackupCopy(source: try store.read(position), job: job, reports: try Reports().mailbox)
+        guard case .finished(_, let failure, _) = try copy.copy(to: place) else { return "not finished" }
+        return failure
+    }
+
+    @Test func `names are read as they were written, and nothing else is`() throws {
+        for text in [
+            "2026-12-24T100000.5-6.n1.west.changes", "2026-12-24T100000.5-1.00000000000000ab.parley",
+            "2026-12-24T100000.00000000000000ab.5-1.n1.parley",
+        ] {
+            #expect(BackupFileName(text)?.text == text)
+        }
+        let name = try #require(BackupFileName("2026-12-24T100000.00000000000000ab.5-6.n1.west.changes"))
+        #expect(name.tag == 0xab && name.first == 5 && name.last == 6 && name.node == "n1.west")
+        #expect(name.time.rfc3339 == "2026-12-24T10:00:00.000Z")
+        for other in [
+            "", "x.changes", "t.5-6.n1.changes", "sub/2026-12-24T100000.5-1.n1.parley",
+            "2026-12-24T100000.5-1.n1.parley.gz", "2026-12-24T100000.ab.5-1.n1.parley",
+            "2026-12-24T100000.00000000000000ab.5-1.parley", "2026-13-24T100000.5-1.n1.parley",
+        ] {
+            #expect(BackupFileName(other) == nil, "\(other)")
+        }
+    }
+
+    @Test func `the newest backups stay, with the changes after the oldest of them`() {
+        let old = [full(10, at: 0), changes(11, 20, at: 9)]
+        let kept = [full(20, at: 10), changes(19, 25, at: 11), full(30, at: 20), full(40, at: 30)]
+        #expect(retention.expired(kept + old, at: minute(30)) == old)
+        #expect(retention.expired(kept, at: minute(9_000)).isEmpty)
+    }
+
+    @Test func `extra backups do not shorten the time span`() {
+        let files = [full(1, at: 0), full(2, at: 10)] + (3...12).map { full($0, at: 18 + Int($0)) }
+        #expect(retention.expired(files, at: minute(29)).isEmpty)
+        #expect(retention.expired(files, at: minute(30)) == [files[0]])
+    }
+
+    @Test func `files from the future neither push out new ones nor are deleted`() {
+        let future = [full(1, at: 900), full(2, at: 910), full(3, at: 920), changes(2, 3, at: 915)]
+        #expect(retention.expired(future + [full(4, at: 30)], at: minute(30)).isEmpty)
+    }
+
+    @Test func `only this node's files of this history are deleted`() throws {
+        let place = try BackupFolder("\(folder.path)/kept")
+        let untagged = BackupFileName(time: minute(0), tag: nil, .full(index: 1, term: 1), node: "n1")
+        let recent = BackupFileName(time: minute(90), tag: nil, .full(index: 2, term: 1), node: "n1")
+        let others = [
+            full(100, at: 0, by: BackupOwner(node: "n2", writer: 3, history: HistoryID(2))),
+            full(100, at: 0, by: BackupOwner(node: "n1", writer: 4, history: HistoryID(5))),
+            full(100, at: 0, by: BackupOwner(node: "n1", writer: 6, history: nil)),
+        ].flatMap { [$0.text, $0.text + ".part"] }
+        let staying = others + [untagged.text, recent.text + ".part", changes(8, 9, at: 99).text + ".part"]
+        let own = [
+            full(1, at: 0, by: BackupOwner(node: "n1", writer: 1, history: nil)),
+            full(2, at: 1, by: BackupOwner(node: "n1", writer: 7, history: HistoryID(2))),
+            changes(3, 4, at: 2),
+        ].flatMap { [$0.text, $0.text + ".part"] }
+        for name in staying + own + [untagged.text + ".part"] {
+            _ = try Files.open("\(folder.path)/kept/\(name)", .create)
+        }
+        #expect(try copy(to: place) == nil)
+        #expect(try Set(place.list()) == Set(staying + [full(100, at: 100).text]))
+    }
+
+    @Test func `a damaged snapshot leaves nothing and replaces nothing`() throws {
+        let place = try BackupFolder("\(folder.path)/kept")
+        _ = try Files.open("\(folder.path)/kept/\(full(1, at: 0).text)", .create)
+        #expect(throws: CheckpointError.self) { try copy(to: place, isDamaged: true) }
+        #expect(try place.list() == [full(1, at: 0).text])
+    }
+
+    @Test func `a locked file fails the retention, not the backup`() throws {
+        let place = MemoryPlace()
+        place.sizes = [full(1, at: 0).text: 1, full(2, at: 1).text: 1]
+        place.locked = [full(1, at: 0).text]
+        #expect(try copy(to: place) == "locked")
+        #expect(Set(place.list()) == [full(1, at: 0).text, full(100, at: 100).text])
+    }
+
+    @Test(arguments: [(85, false), (70, true)])
+    func `a full destination gives up only what is outside the time span`(newest: Int, fits: Bool) {
+        let place = MemoryPlace()
+        place.sizes = [full(1, at: 0).text: 500_000, full(2, at: newest).text: 500_000]
+        place.capacity = 1_000_000
+        _ = try? copy(to: place, keep: 3)
+        let other = fits ? full(100, at: 100) : full(1, at: 0)
+        #expect(Set(place.list()) == [full(2, at: newest).text, other.text])
+    }
+
+    @Test func `changes leave space for the next full backup`() throws {
+        let place = MemoryPlace()
+        place.capacity = 2_000
+        let file = ChangesFile(
+            header: .init(cluster: ClusterID(7), until: minute(0), origin: nil),
+            entries: [entry(5, bytes: 1_000)])
+        func write(reserve: Int) throws {
+            try ChangesCopy(
+                changes: file, name: changes(5, 5, at: 0),
+                plan: try KeptBackups(to: "x", every: .seconds(1), count: 1) { _ in nil }, reserve: reserve,
+                reports: try Reports().mailbox
+            ).write(to: place)
+        }
+        #expect(throws: BackupError.self) { try write(reserve: 1_000) }
+        try write(reserve: 900)
+        #expect(place.list() == [changes(5, 5, at: 0).text])
+    }
+}
