@@ -22,7 +22,7 @@ for round in $(seq 20); do # 200 MB in less than the minute between two schedule
     [ "$round" != 14 ] || instant=$(date -u +%FT%T.%3NZ)
 done
 check "the log was cut" test "$(get "$(url 1)/raft" | jq .first_index)" -gt 50
-same "the incremental files have no gap" 0 "$(grep -c 'have a gap' "$WORK/n1.log")"
+same "the incremental files have no gap" "" "$(sed -n '/have a gap/p' "$WORK/n1.log")"
 for restart in 1 2; do
     end TERM 1
     serve

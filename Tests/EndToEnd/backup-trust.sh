@@ -20,6 +20,8 @@ put 11 a shared-directory
 check "two nodes share a directory" within 15 holds shared-directory 'three/*.n11.parley'
 check "and each keeps its own backup" within 15 holds shared-directory 'three/*.n13.parley'
 within 15 parley members remove n13 --endpoints "$(url 11)" >/dev/null
+is_removed() { [ "$(status "$(url 13)/readyz/member")" != 200 ]; }
+check "one of them is removed" within 20 is_removed
 end KILL 12
 
 NODES=1

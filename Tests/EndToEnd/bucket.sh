@@ -67,7 +67,7 @@ within 20 logged "a backup was written to" || true
 no_uploads() { [ -z "$(get "$store/_uploads")" ]; }
 check "throttling, an error in a 200 and a lost response are survived" backs_up a
 same "all of them happened" deny-list-uploads "$(get "$store/_faults")"
-check "and none counted as a failure" test "$(grep -cE 'SlowDown|429|InternalError|Complete' "$WORK/n1.log")" = 0
+same "and none counted as a failure" "" "$(sed -nE '/SlowDown|: 429|InternalError|Complete/p' "$WORK/n1.log")"
 check "uploads that could not be aborted at once are aborted later" within 10 no_uploads
 
 faults deny-parts deny-delete

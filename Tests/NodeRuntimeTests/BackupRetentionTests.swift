@@ -91,6 +91,14 @@ private final class MemoryPlace: BackupPlace {
         }
     }
 
+    @Test func `a data directory keeps its number until its data are replaced`() throws {
+        let number = BackupOwner.writer(of: folder.path, salt: 1)
+        #expect(BackupOwner.writer(of: folder.path, salt: 1) == number)
+        #expect(BackupOwner.writer(of: folder.path, salt: 2) != number)
+        try Files.remove("\(folder.path)/backup-id")
+        #expect(BackupOwner.writer(of: folder.path, salt: 1) != number)
+    }
+
     @Test func `the newest backups stay, with the changes after the oldest of them`() {
         let old = [full(10, at: 0), changes(11, 20, at: 9)]
         let kept = [full(20, at: 10), changes(19, 25, at: 11), full(30, at: 20), full(40, at: 30)]

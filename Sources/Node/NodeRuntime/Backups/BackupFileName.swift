@@ -65,20 +65,3 @@ struct BackupFileName: Equatable, Sendable {
         }
     }
 }
-
-/// The node that writes backups. Cluster and node names repeat, so ownership rests on random numbers.
-struct BackupOwner: Sendable {
-    let node: String
-    /// The random number of the node's data directory.
-    let writer: UInt64
-    let history: HistoryID?
-
-    /// The history where there is one, so that a node still owns its files after it has lost its disk.
-    var tag: UInt64 { history?.rawValue ?? writer }
-
-    func owns(_ file: BackupFileName) -> Bool { file.node == node && (file.tag == tag || file.tag == writer) }
-
-    func name(_ content: BackupFileName.Content, at time: WallTime) -> BackupFileName {
-        BackupFileName(time: time, tag: tag, content, node: node)
-    }
-}

@@ -8,7 +8,6 @@ public import Primitives
 import Replication
 import Store
 import Telemetry
-import WAL
 
 /// Which backups a node keeps by itself.
 public struct KeptBackups: Sendable {
@@ -76,6 +75,8 @@ struct BackupClock {
     static let grace = Instant.Span.seconds(5)
 
     let plan: KeptBackups
+    /// See ``BackupOwner/writer``; set before the node runs.
+    var writer: UInt64 = 0
     /// When the node next checks whether it is current and a backup is due.
     var next: Instant
     var due: Instant
@@ -110,11 +111,8 @@ struct BackupClock {
 }
 
 extension NodeLoop {
-    var backupOwner: BackupOwner {
-        // A directory without a number gets a new one with each start, which can only delete too little.
-        BackupOwner(
-            node: configuration.name, writer: entitlement.standing?.disk ?? incarnation,
-            history: node.replica.keyspace.historyID)
+    func backupOwner(_ clock: BackupClock) -> BackupOwner {
+        BackupOwner(node: configuration.name, writer: clock.writer, history: node.replica.keyspace.historyID)
     }
 
     /// Why this node's state may not be the cluster's: the checks of `/readyz` that can mean that.
@@ -154,7 +152,7 @@ extension NodeLoop {
         // From here on an earlier time means that another backup was asked for meanwhile.
         (clock.wanted, clock.isCopying, clock.due) = (nil, true, .never)
         let job = BackupJob(
-            position: newest, plan: clock.plan, owner: backupOwner, time: clock.dueSince.time,
+            position: newest, plan: clock.plan, owner: backupOwner(clock), time: clock.dueSince.time,
             changesSince: keptChanges?.writingSince
                 ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000),
             isRepeat: clock.written?.id.position == newest)

@@ -118,8 +118,8 @@ extension NodeLoop {
 
     /// Some of it was read.
     func takeChanges(_ entries: [Entry]) {
-        guard var clock = keptChanges, let target = clock.target, let plan = backupClock?.plan else { return }
-        guard let base = backupClock?.base else { return stopChanges() }
+        guard var clock = keptChanges, let target = clock.target, let backups = backupClock else { return }
+        guard let base = backups.base else { return stopChanges() }
         var entries = entries[...]
         if entries.first?.index != clock.unread {
             // What was gathered before the log was cut is still written.
@@ -142,7 +142,7 @@ extension NodeLoop {
         let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
         var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
         if isComplete, let time = target.time { until = max(until, time) }
-        let owner = backupOwner
+        let owner = backupOwner(backups)
         let origin = ChangesFile.Origin(
             writer: owner.writer, history: owner.history, base: base.id, previous: link)
         let name = owner.name(.changes(first: clock.last.next.rawValue, last: last.index.rawValue), at: wall)
@@ -150,7 +150,7 @@ extension NodeLoop {
             changes: ChangesFile(
                 header: ChangesFile.Header(cluster: roster.cluster, until: until, origin: origin),
                 entries: clock.gathered),
-            name: name, plan: plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox)
+            name: name, plan: backups.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox)
         (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
         (clock.writingSince, clock.writingLink) = (name.time, ChangesFile.Link(last))
         clock.isUrgent = clock.isUrgent || !isComplete

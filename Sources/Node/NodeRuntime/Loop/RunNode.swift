@@ -151,6 +151,7 @@ private func run(
         auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
         seed: seed, report: report)
     loop.secrets = secrets
+    loop.backupClock?.writer = BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0)
     do throws(SystemError) {
         loop.machineToken = try MachineToken(in: configuration.dataDirectory)
     } catch {
