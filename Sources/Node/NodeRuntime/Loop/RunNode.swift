@@ -233,6 +233,7 @@ private func run(
     (loop.secrets, loop.secretFiles) = (secrets, secretFiles)
     loop.inbound = inbound
     let discoveryThread = try watchForCluster(discovery, beside: loop)
+    loop.backupClock?.writer = BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0)
     do throws(SystemError) {
         loop.machineToken = try MachineToken(in: configuration.dataDirectory)
     } catch {
