@@ -86,7 +86,7 @@ private final class Cluster {
                 inboxes[node].append(.peerAnswered(envelope.to, batch: envelope.batch, nil))
             case .answer(_, let envelope, _): if !envelope.messages.isEmpty { deliver(envelope) }
             case .consistency(.hash(let keyspace, let round)):
-                var hasher = StateHasher(keyspace)
+                var hasher = KeyspaceHasher(keyspace)
                 inboxes[node].append(.hashed(round, hasher.finish()))
             case .consistency(.compared(let result)): results[node].append(result)
             default: break

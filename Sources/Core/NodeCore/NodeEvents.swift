@@ -42,7 +42,7 @@ public enum NodeEvent: Sendable {
     /// A peer's snapshot can't be had.
     case fetchFailed(id: UInt64)
     /// The state that was frozen for this round has been hashed; nil if that was aborted.
-    case hashed(DigestRound, StateDigest?)
+    case hashed(DigestRound, KeyspaceDigest?)
 }
 
 /// What a ``Node`` asks of its owner, to be carried out in the order given.

@@ -197,7 +197,7 @@ extension Node {
         pending.append(.consistency(.hash(keyspace, consistency.round)))
     }
 
-    mutating func hashed(_ round: DigestRound, _ digest: StateDigest?, _ now: Instant, _ wall: WallTime) {
+    mutating func hashed(_ round: DigestRound, _ digest: KeyspaceDigest?, _ now: Instant, _ wall: WallTime) {
         guard round == consistency.round, consistency.status == .hashing else { return }
         consistency.status = digest.map { .digest($0.value) } ?? .aborted
         if let digest, !consistency.coordinator.isEmpty {

@@ -22,7 +22,7 @@ extension Simulation {
 
     func carryOut(_ effect: ConsistencyEffect, _ node: SimulatedNode) {
         guard case .hash(let keyspace, let round) = effect else { return }
-        var hasher = StateHasher(keyspace)
+        var hasher = KeyspaceHasher(keyspace)
         node.inbox.append(.event(.hashed(round, hasher.finish())))
     }
 

@@ -14,7 +14,7 @@ final class DigestJob: Sendable {
     ) throws(SystemError) {
         // The copy is free at first, but keeps alive whatever is overwritten or deleted meanwhile.
         let ceiling = max(budget.warning, Memory.used() + budget.limit / 64)
-        _ = try startThread(named: "digest", owning: StateHasher(keyspace)) { [self] hasher in
+        _ = try startThread(named: "digest", owning: KeyspaceHasher(keyspace)) { [self] hasher in
             let digest = run(hasher) { Memory.used() <= ceiling }
             if !isCancelled.load(ordering: .relaxed) { reports.deliver(.hashed(round, digest)) }
         }
@@ -23,7 +23,7 @@ final class DigestJob: Sendable {
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
     /// Works a quarter of the time. Returns nil if the job was cancelled or memory ran short.
-    private func run(_ hasher: consuming StateHasher, hasMemory: () -> Bool) -> StateDigest? {
+    private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> KeyspaceDigest? {
         while !isCancelled.load(ordering: .relaxed), hasMemory() {
             let start = Clock.now()
             if let digest = hasher.step() { return digest }

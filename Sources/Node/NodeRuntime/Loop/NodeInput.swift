@@ -40,7 +40,7 @@ enum NodeInput: Sendable {
     /// The file of who asked for what can't be written, can again, or was reopened.
     case audit(NodeNews)
     /// A frozen state was hashed; nil if that was aborted.
-    case hashed(DigestRound, StateDigest?)
+    case hashed(DigestRound, KeyspaceDigest?)
 }
 
 extension Mailbox {

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Store
 
-@Suite struct StateHasherTests {
+@Suite struct KeyspaceHasherTests {
     private func digest(_ keyspace: Keyspace) -> UInt64 {
-        var hasher = StateHasher(keyspace)
+        var hasher = KeyspaceHasher(keyspace)
         return hasher.finish().value
     }
 
@@ -62,8 +62,8 @@ import Testing
         var keyspace = Keyspace()
         for number in 0..<20 { keyspace.put("k\(number)", String(repeating: "v", count: 100_000)) }
         let expected = digest(keyspace)
-        var hasher = StateHasher(keyspace)
-        var (steps, result): (Int, StateDigest?) = (0, nil)
+        var hasher = KeyspaceHasher(keyspace)
+        var (steps, result): (Int, KeyspaceDigest?) = (0, nil)
         while result == nil {
             keyspace.put("k19", "\(steps)")
             result = hasher.step()

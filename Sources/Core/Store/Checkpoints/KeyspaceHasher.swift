@@ -1,7 +1,7 @@
 import Primitives
 
 /// The digest of a whole state, and the number of bytes that went into it.
-public struct StateDigest: Sendable, Equatable {
+public struct KeyspaceDigest: Sendable, Equatable {
     /// Equal on all healthy replicas at the same log index.
     public let value: UInt64
     /// A measure of what it cost to compute.
@@ -16,7 +16,7 @@ public struct StateDigest: Sendable, Equatable {
 /// It hashes the bytes of the state's checkpoint. So it covers exactly what survives a restart or a snapshot,
 /// including rows added later, and nothing that is local to a replica. Nodes of different releases compare
 /// the results: any change to those bytes, even to the size of blocks, needs a new format level.
-public struct StateHasher: Sendable {
+public struct KeyspaceHasher: Sendable {
     /// Nil once the writer has taken over.
     private var keyspace: Keyspace?
     private var writer: CheckpointWriter?
@@ -27,7 +27,7 @@ public struct StateHasher: Sendable {
     public init(_ keyspace: Keyspace) { self.keyspace = keyspace }
 
     /// Does about one block's worth of work. Returns the digest when the whole state has been read.
-    public mutating func step() -> StateDigest? {
+    public mutating func step() -> KeyspaceDigest? {
         if keyspace?.isHistoryComplete == false {
             keyspace?.putIntoHistory(4_096)
             return nil
@@ -41,7 +41,7 @@ public struct StateHasher: Sendable {
         }
         let end = bytes + CheckpointFormat.blockCount
         while bytes < end {
-            guard let chunk = writer?.next() else { return StateDigest(value: hash.value, bytes: bytes) }
+            guard let chunk = writer?.next() else { return KeyspaceDigest(value: hash.value, bytes: bytes) }
             unsafe chunk.withUnsafeBytes { unsafe hash.add($0) }
             bytes += chunk.count
         }
@@ -49,7 +49,7 @@ public struct StateHasher: Sendable {
     }
 
     /// Does all the remaining work at once.
-    public mutating func finish() -> StateDigest {
+    public mutating func finish() -> KeyspaceDigest {
         while true {
             if let digest = step() { return digest }
         }
