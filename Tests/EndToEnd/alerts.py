@@ -36,6 +36,8 @@ BAD = {
     "NoQuorum": {"parley_voters_alive": f"1{ALL}"},
     "NoLeader": {"parley_raft_has_leader": f"0{ALL}"},
     "OutOfService": {"parley_out_of_service": f"1{ALL}"},
+    "StateDiverged": {"parley_state_diverged": f"1{ALL}"},
+    "StateUnverified": {"parley_state_comparison_age_seconds": f"4000{ALL}"},
     "NoTolerance": {"parley_fault_tolerance": f"0{ALL}"},
     "MemberDead": {r'parley_members\{state="dead"': f"1{ALL}"},
     "LeaderChanges": {"parley_raft_leader_changes_total": f"0+1{ALL}"},

@@ -17,6 +17,12 @@ private func disk(_ change: (inout DiskFigures) -> Void) -> DiskFigures {
     return disk
 }
 
+private func consistency(_ change: (inout ConsistencyFigures) -> Void) -> ConsistencyFigures {
+    var figures = ConsistencyFigures()
+    change(&figures)
+    return figures
+}
+
 private func refusals(_ counts: [String: Int]) -> RefusalFigures { RefusalFigures(counts: counts) }
 
 private func leaders(_ changes: Int) -> LeaderFigures {
@@ -125,6 +131,12 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
         (
             OutOfServiceFigures(code: "node_diverged", reason: "it differs", advice: "wipe", directory: "/d"),
             [.nodeDiverged]
+        ),
+        (consistency { $0.age = minute * 30 }, []),
+        (consistency { $0.age = day }, [.stateUnverified]),
+        (
+            consistency { ($0.mismatchIndex, $0.digests) = (LogIndex(7), [("n1", 1), ("n2", 2)]) },
+            [.replicasDiverged]
         ),
         (members { gone(&$0.peers[0], .none) }, [.nodeSilent]),
         (members { gone(&$0.peers[0], .stranger) }, [.wrongNode]),

@@ -182,7 +182,8 @@ final class Clients {
         case .readRefused(let token, _):
             guard take(token, node) != nil else { return }
             end(token, .refused)
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .settled, .changed, .stepped, .replaced,
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen, .settled, .changed, .stepped,
+            .replaced,
             .announced, .messageEnded, .deliver, .traced, .transferEnded, .transition:
             break
         }

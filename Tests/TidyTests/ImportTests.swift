@@ -123,7 +123,9 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "AuditFile.swift",
         ],
         // Who may ask what is decided on the node's thread, by what another one has read.
-        "Synchronization": ["Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift"],
+        "Synchronization": [
+            "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift", "DigestJob.swift",
+        ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
         "Curl": ["Bucket.swift", "Gate.swift", "RunNode.swift"],
     ],

@@ -22,7 +22,7 @@ struct JSONViewTests {
     func `a message shown as JSON is understood as JSON`(_ sample: Sample) throws {
         let batch = envelope([sample.message])
         switch sample.message {
-        case .note, .forwardRefused:
+        case .note, .forwardRefused, .digest:
             let error = #expect(throws: WireError.self) { try Envelope(json: text(batch)) }
             #expect(error?.description.contains("not accepted as JSON") == true)
         case .consensus, .forward, .transfer: #expect(try Envelope(json: text(batch)) == batch)

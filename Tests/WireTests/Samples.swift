@@ -113,6 +113,23 @@ let samples: [Sample] = [
     Sample(description: "transfer", message: .transfer(to: NodeID(2)), bytes: hex("23 02")),
     Sample(description: "transfer to anyone", message: .transfer(to: nil), bytes: hex("23 00")),
     Sample(
+        description: "digest request", message: .digest(.request(after: round)), bytes: hex("6e 01 030709")),
+    Sample(description: "digest poll", message: .digest(.poll(round)), bytes: hex("6e 02 030709")),
+    Sample(
+        description: "digest report",
+        message: .digest(.report(round, DigestReport(node: NodeID(2), status: .behind(LogIndex(8))))),
+        bytes: hex("6e 03 030709 02 00 02 08")),
+    Sample(
+        description: "digest result",
+        message: .digest(
+            .result(
+                DigestComparison(
+                    round: round,
+                    reports: [.unreachable, .hashing, .missed, .aborted, .digest(5)].map {
+                        DigestReport(node: NodeID(2), status: $0, isOutOfService: $0 == .missed)
+                    }, majority: 5))),
+        bytes: hex("6e 04 030709 01 0500000000000000 05 020001 020003 020104 020005 020006 0500000000000000")),
+    Sample(
         description: "forward with a trace",
         message: .forward(
             Forward(
@@ -166,3 +183,5 @@ func hex(_ text: String) -> [UInt8] {
         UInt8(digits[place] << 4 | digits[place + 1])
     }
 }
+
+private let round = DigestRound(term: Term(3), number: 7, index: LogIndex(9))

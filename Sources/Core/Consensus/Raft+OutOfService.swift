@@ -1,9 +1,12 @@
-import Primitives
+public import Primitives
 
 // A node whose state machine can't be trusted must not lead: a leader fires timers and sends snapshots from
 // its state. Its log and its promises are unaffected, so it still votes and acknowledges entries.
 
 extension Raft {
+    /// Sets ``outOfServicePeers``.
+    public mutating func avoid(_ peers: [NodeID]) { outOfServicePeers = peers }
+
     /// Gives up leadership or a candidacy, and never campaigns again.
     mutating func leaveService(at now: Instant, into effects: inout [Effect]) {
         isOutOfService = true

@@ -9,7 +9,9 @@ extension Raft {
     ) {
         guard let leadership else { return effects.append(.transferEnded(target: target, .notLeader)) }
         if target == id { return effects.append(.transferEnded(target: target, .alreadyLeader)) }
-        guard let target = target ?? bestSuccessor(), configuration.voters.contains(target) else {
+        guard let target = target ?? bestSuccessor(), configuration.voters.contains(target),
+            !outOfServicePeers.contains(target)
+        else {
             return effects.append(.transferEnded(target: target, .noSuchVoter))
         }
         if let old = leadership.transfer {
@@ -28,6 +30,7 @@ extension Raft {
     func bestSuccessor(among isFit: (Progress) -> Bool = { _ in true }) -> NodeID? {
         var best: Progress?
         for peer in leadership?.peers ?? [] where configuration.voters.contains(peer.id) && isFit(peer) {
+            if outOfServicePeers.contains(peer.id) { continue }
             guard let leading = best else {
                 best = peer
                 continue

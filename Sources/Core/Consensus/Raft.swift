@@ -44,6 +44,8 @@ public struct Raft: Sendable {
     public internal(set) var isHampered = false
     /// Whether the node never leads again, see ``Event/outOfService``.
     public internal(set) var isOutOfService = false
+    /// The peers that are known to be out of service, and so would not accept leadership.
+    public internal(set) var outOfServicePeers: [NodeID] = []
     /// Until when the node does not leave its office for a better line, since it has done so, nor hurries to
     /// have it back.
     var staysUntil = Instant.zero

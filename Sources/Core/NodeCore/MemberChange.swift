@@ -151,7 +151,10 @@ extension Node {
         return .next(
             to: replica.keyspace.memberList, from: raft.configuration, own: own, commit: raft.commit,
             raft.peers, lag: replica.limits.joiningLag
-        ) { peer in peer.lastContact.map { now - $0 < .milliseconds(500) } ?? false }
+        ) { peer in
+            !raft.outOfServicePeers.contains(peer.id)
+                && peer.lastContact.map { now - $0 < .milliseconds(500) } ?? false
+        }
     }
 
     /// A node speaks for the cluster that is no member as far as this one knows, which was away while the

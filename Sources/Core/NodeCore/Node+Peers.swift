@@ -50,7 +50,11 @@ extension Node {
             links[place].note(envelope, at: now)
         else { return }
         for message in envelope.messages where !links[place].isOutdated(message, of: envelope.batch) {
-            step(.received(message, from: envelope.from), now, wall)
+            if case .digest(let message) = message {
+                receive(message, from: envelope.from, now, wall)
+            } else {
+                step(.received(message, from: envelope.from), now, wall)
+            }
         }
     }
 }

@@ -40,6 +40,8 @@ public struct Node: Sendable {
     public internal(set) var isRemoved = false
     /// Why the node serves no clients and does not lead; nil while it is in service.
     public internal(set) var outOfService: OutOfService?
+    /// The comparison of its state with the other replicas'.
+    public internal(set) var consistency: ConsistencyState
 
     /// What a node does that has lost its disk.
     var rejoining: Rejoining?
@@ -63,6 +65,7 @@ public struct Node: Sendable {
         self.incarnation = incarnation
         self.replica = replica
         own = replica.raft.id
+        consistency = ConsistencyState(isEnabled: replica.limits.digestInterval != nil)
         links = peers.sorted().map { PeerLink($0) }
         persistFor = [UInt64](repeating: 0, count: peers.count)
     }
@@ -70,7 +73,7 @@ public struct Node: Sendable {
     /// When ``NodeEvent/timeout`` is due.
     public var deadline: Instant {
         guard pending.isEmpty && replicaEffects.isEmpty else { return .zero }
-        var deadline = min(replica.deadline, fetching?.deadline ?? .never)
+        var deadline = min(replica.deadline, fetching?.deadline ?? .never, consistency.deadline)
         if let rejoining, rejoining.proof == nil { deadline = min(deadline, rejoining.askAt) }
         if replica.raft.role == .leader { deadline = min(deadline, changing.looksAt) }
         // By place: to iterate would copy each link.
@@ -105,6 +108,7 @@ public struct Node: Sendable {
         case .checkpoint(let report): take(report, now, wall)
         case .fetched(let id, let offset, let bytes, let isLast):
             takePart(id, offset: offset, bytes, isLast: isLast, now)
+        case .hashed(let round, let digest): hashed(round, digest, now, wall)
         case .fetchFailed(let id):
             guard let fetching, fetching.id == id else { return }
             self.fetching = nil
@@ -118,6 +122,7 @@ public struct Node: Sendable {
         noteStall(now, wall)
         if replica.raft.role == .leader, now >= looksAtLineAt { lookAtLine(now, wall) }
         if replica.keyspace.memberList.version > 0 { changeMembers(now, wall) }
+        if consistency.deadline <= now { advanceConsistency(now, wall) }
         replica.endTurn(at: now, wall: wall, into: &replicaEffects)
         if replica.keyspace.memberList.version > 0 { followMembers() }
         var place = 0
@@ -173,11 +178,17 @@ public struct Node: Sendable {
             if isPlanted(.cutsBeforeCheckpoint) {
                 pending.append(.log(.cut(below: reference.position.index.next, reference)))
             }
-        case .fetchSnapshot(let reference, let source): fetch(reference, from: source, now, wall)
+        case .fetchSnapshot(let reference, let source):
+            abortHashing()
+            fetch(reference, from: source, now, wall)
+        case .frozen(let keyspace): hash(keyspace)
         case .readable(MemberChange.token), .readRefused(MemberChange.token, _): break
-        case .answered, .refused, .settled, .changed, .stepped, .replaced, .readable, .readRefused,
+        case .replaced, .transition:
+            followConsistency(after: effect)
+            pending.append(.client(effect))
+        case .answered, .refused, .settled, .changed, .stepped, .readable, .readRefused,
             .announced, .messageEnded,
-            .deliver, .traced, .transferEnded, .transition:
+            .deliver, .traced, .transferEnded:
             pending.append(.client(effect))
         }
     }

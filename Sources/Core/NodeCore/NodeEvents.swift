@@ -1,6 +1,7 @@
 public import Consensus
 public import Primitives
 public import Replication
+public import Store
 public import Wire
 
 /// What the owner of a ``Node`` calls a request of a peer that awaits its answer.
@@ -40,6 +41,8 @@ public enum NodeEvent: Sendable {
     case fetched(id: UInt64, offset: UInt64, bytes: [UInt8], isLast: Bool)
     /// A peer's snapshot can't be had.
     case fetchFailed(id: UInt64)
+    /// The state that was frozen for this round has been hashed; nil if that was aborted.
+    case hashed(DigestRound, KeyspaceDigest?)
 }
 
 /// What a ``Node`` asks of its owner, to be carried out in the order given.
@@ -56,6 +59,8 @@ public enum NodeEffect: Sendable {
     case fetch(id: UInt64, SnapshotReference, from: NodeID)
     /// The fetch is of no use any more.
     case cancelFetch(id: UInt64)
+    /// A step in the comparison of the replicas' states.
+    indirect case consistency(ConsistencyEffect)
     /// Something for the clients and the people who look at the node: any effect of the replica but those
     /// about disks and peers.
     case client(ReplicaEffect)

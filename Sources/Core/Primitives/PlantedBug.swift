@@ -359,6 +359,13 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     /// Q3: when the time of a message is over, others go whose time is over by the wall clock.
     case endsMessagesByWallClock
 
+    // MARK: Digests
+
+    /// X1: a replica hashes its state at the end of the turn, not at the index of the comparison.
+    case freezesAtEndOfTurn
+    /// X2: a leader does not act on the result of its own comparison.
+    case leaderTrustsItself
+
     // MARK: Groups, jobs and schedules
 
     /// Q1: a partition is its next owner's as soon as that is decided, though the old one still works on it.

@@ -14,6 +14,8 @@ public enum PeerMessage: Sendable, Equatable {
     case transfer(to: NodeID?)
     /// A message from one participant to another's inbox.
     case note(Note)
+    /// A step in the comparison of the replicas' states.
+    indirect case digest(DigestMessage)
 }
 
 /// Client writes on their way from the node that took them to the leader.

@@ -28,6 +28,10 @@ extension Replica {
                 configuration = decoded
                 keyspace.skip(index: entry.index, term: entry.term)
             }
+            if index == freezeAt, !isPlanted(.freezesAtEndOfTurn) { freeze(into: &effects) }
+        }
+        if isPlanted(.freezesAtEndOfTurn), let freezeAt, keyspace.appliedIndex >= freezeAt {
+            freeze(into: &effects)
         }
         releaseBarriers(into: &effects)
     }

@@ -57,6 +57,8 @@ public struct Replica: Sendable {
         public var freeingPause = Instant.Span.milliseconds(10)
         /// How long history that has grown too old is left to the writes of others.
         public var freeingDelay = Instant.Span.seconds(60)
+        /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
+        public var digestInterval: Instant.Span? = .seconds(5)
 
         /// The documented defaults.
         public init() {}
@@ -96,6 +98,8 @@ public struct Replica: Sendable {
     var appliedTerm: Term
     /// An entry that was left for the next turn.
     var putOff: LogIndex?
+    /// The index at which a copy of the state is wanted.
+    var freezeAt: LogIndex?
     var isCheckpointing = false
     /// Whether a checkpoint is due however short the log is: the newest one is damaged.
     var owesCheckpoint = false
@@ -284,6 +288,7 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .note(let note):
             effects.append(.deliver(note))
+        case .digest: break  // The node handles these.
         }
     }
 

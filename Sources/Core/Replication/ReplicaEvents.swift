@@ -122,6 +122,8 @@ public enum ReplicaEffect: Sendable {
     case readRefused(token: UInt64, ReadRefusal)
     /// Write a checkpoint of this frozen keyspace.
     indirect case checkpoint(Keyspace, SnapshotReference)
+    /// The state at the index that ``Replica/freeze(at:into:)`` named.
+    indirect case frozen(Keyspace)
     /// Get this snapshot from that node.
     case fetchSnapshot(SnapshotReference, from: NodeID)
     /// A request says something to all nodes, each of which delivers it in the order of the log.

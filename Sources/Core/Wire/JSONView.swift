@@ -81,6 +81,8 @@ extension PeerMessage {
             ])
         case .transfer(let target):
             .object([.init("type", .string("transfer")), .init("target", target?.json ?? .null)])
+        case .digest(let message):
+            .object([.init("type", .string("digest")), .init("summary", .string(message.summary))])
         case .note(let note):
             .object(
                 [
@@ -109,8 +111,8 @@ extension PeerMessage {
             self = .forward(forward)
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
-        case "note", "forward_refused":
-            // Both answer or accompany requests of a node's own, which nobody can make up by hand.
+        case "note", "forward_refused", "digest":
+            // These answer or accompany requests of a node's own, which nobody can make up by hand.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")
         default:
             self = .consensus(

@@ -20,6 +20,7 @@ private enum Tag: UInt8 {
     case transfer = 35
     case tracedForward = 36
     case tracedNote = 37
+    case digest = 110
 }
 
 extension PeerMessage {
@@ -36,6 +37,7 @@ extension PeerMessage {
         case .note(let note):
             return 128 + note.body.count + (note.trace.map { $0.state.utf8.count + 32 } ?? 0)
         case .transfer: return 16
+        case .digest: return 128
         }
     }
 
@@ -62,6 +64,9 @@ extension PeerMessage {
         case .transfer(let target):
             writer.byte(Tag.transfer.rawValue)
             writer.counter(target ?? .zero)
+        case .digest(let message):
+            writer.byte(Tag.digest.rawValue)
+            message.encode(into: &writer)
         case .note(let note):
             writer.byte(note.trace == nil ? Tag.note.rawValue : Tag.tracedNote.rawValue)
             writer.string(note.sender)
@@ -158,6 +163,7 @@ extension PeerMessage {
         case .transfer:
             let target = try reader.counter(NodeID.self)
             self = .transfer(to: target == .zero ? nil : target)
+        case .digest: self = .digest(try DigestMessage(from: &reader))
         case .note, .tracedNote:
             self = .note(
                 Note(
@@ -206,7 +212,8 @@ extension PeerMessage {
         case .readIndexResponse:
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
-        case .forward, .forwardRefused, .note, .transfer, .tracedForward, .tracedNote: throw .malformed
+        case .forward, .forwardRefused, .note, .transfer, .tracedForward, .tracedNote, .digest:
+            throw .malformed
         }
     }
 

@@ -23,7 +23,7 @@ package let clientCommands: [CommandGroup] = [
         name: "Cluster",
         subcommands: [
             DoctorVerb.self, StatusCommand.self, Members.self, LeaderCommand.self, Transfer.self,
-            GossipVerb.self,
+            GossipVerb.self, VerifyVerb.self,
             SpecVerb.self, TransitionsVerb.self,
         ]),
     CommandGroup(

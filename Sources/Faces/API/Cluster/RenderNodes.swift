@@ -30,6 +30,7 @@ extension NativeAPI {
         case .step(let step):
             return render(step, status.step, depth: status.inboxDepth, traits: traits, context: context)
         case .backup: preconditionFailure("backups are answered from their files")
+        case .verify: preconditionFailure("a comparison is rendered when its round has ended")
         case .doctor: preconditionFailure("what is wrong is told once the others have been asked")
         case .snapshot: return json { json in if let cut = status.snapshot { write(cut, to: &json) } }
         case .state: return json { writeState(status, to: &$0) }

@@ -384,8 +384,8 @@ public struct LocalPlan: Sendable {
         case gossip
         /// What the node makes of each of the others.
         case detector
-        /// What is wrong, here and elsewhere.
-        case doctor
+        /// What is wrong, here and elsewhere; whether the replicas' states agree.
+        case doctor, verify
         /// The cluster as a whole.
         case cluster
         /// All members.

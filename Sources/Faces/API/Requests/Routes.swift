@@ -95,7 +95,7 @@ extension RouteEntry {
     public static let all: [RouteEntry] =
         keyValue + watching + leases + tasks + jobs + participants + seats
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
-        + access + page + monitoring
+        + access + page + monitoring + verification
 
     private static let keyValue: [RouteEntry] = [
         route(

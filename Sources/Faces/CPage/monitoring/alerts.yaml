@@ -45,6 +45,22 @@ groups:
           summary: "{{ $labels.instance }} is out of service, because its data differ from the cluster's."
           impact: It rejects client requests, and may have returned wrong data before. It takes no backups.
           action: parley doctor gives the reason. Stop the node, move its data directory aside, and start it again.
+      - alert: ParleyStateDiverged
+        expr: parley_state_diverged == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The state of {{ $labels.instance }} differs from another replica's."
+          impact: A replica in the minority is out of service. Without a majority, reads may differ from node to node.
+          action: parley verify shows the digests, and parley doctor the next step.
+      - alert: ParleyStateUnverified
+        expr: parley_state_comparison_age_seconds > 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The state of {{ $labels.instance }} has not been compared with another replica's for an hour."
+          impact: None yet, but a divergence would not be detected.
+          action: parley verify shows whether the node is unreachable, behind or short of memory.
       - alert: ParleyNoTolerance
         expr: parley_fault_tolerance == 0 and parley_voters > 2
         for: 3m

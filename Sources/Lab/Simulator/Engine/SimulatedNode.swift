@@ -56,6 +56,8 @@ public final class SimulatedNode {
     var acknowledged = Acknowledged()
     /// Whether the disk has done something that nobody was told.
     var isInjured = false
+    /// Whether its state was made to diverge.
+    var hasDiverged = false
     /// Whether that may be what a node that starts can't find by itself.
     var isSilentlyInjured = false
     /// An older copy of the disk that is about to be put back.

@@ -115,6 +115,7 @@ extension Simulation {
             case .answer(let request, let envelope, _): answer(request, envelope, from: node)
             case .fetch(let id, let reference, let source): fetch(id, reference, from: source, node)
             case .cancelFetch(let id): cancelFetch(id, of: node)
+            case .consistency(let effect): carryOut(effect, node)
             case .client(let effect): carryOut(effect, node)
             }
         }
@@ -138,7 +139,7 @@ extension Simulation {
         case .transition(let transition):
             if transition.to == .leader { statistics.elections += 1 }
         case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded: break
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot: break  // The node has seen to them.
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Done by the node.
         }
     }
 

@@ -77,6 +77,7 @@ public final class Simulation {
                 dataDirectory: "/data/n", nodeName: "n\(index + 1)", cluster: Self.cluster,
                 voters: isNewcomer ? [] : voters, options: options)
             settings.replicaLimits = plan.knobs.replica
+            settings.replicaLimits.digestInterval = plan.digestInterval
             if plan.machines[index].isLazy {
                 settings.replicaLimits.checkpointLogBytes = Replica.Limits().checkpointLogBytes
             }

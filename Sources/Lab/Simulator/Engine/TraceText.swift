@@ -33,6 +33,7 @@ enum TraceText {
         case .fetched(let id, let offset, let bytes, let isLast):
             "fetched \(id): \(bytes.count) bytes at \(offset)\(isLast ? ", the last" : "")"
         case .fetchFailed(let id): "!fetch \(id) failed"
+        case .hashed(let round, _): "hashed \(round.index)"
         }
     }
 
@@ -44,6 +45,9 @@ enum TraceText {
         case .answer(_, let envelope, _): "answer n\(envelope.to)\(text(envelope.messages))"
         case .fetch(let id, let reference, let source): "fetch \(id): \(reference.position) from n\(source)"
         case .cancelFetch(let id): "cancel fetch \(id)"
+        case .consistency(.hash(_, let round)): "hash \(round.index)"
+        case .consistency(.cancel): "cancel hashing"
+        case .consistency(.compared(let comparison)): DigestMessage.result(comparison).summary
         case .client(let effect): text(effect)
         }
     }
@@ -66,7 +70,7 @@ enum TraceText {
         case .messageEnded(let number, let wasTaken): "message \(number) \(wasTaken ? "taken" : "expired")"
         case .deliver(let note): "note for \(note.recipient)"
         case .traced(let id, _, let peer, _): "traced write \(id) from \(peer)"
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot: "?"
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: "?"
         }
     }
 
@@ -144,6 +148,7 @@ enum TraceText {
         case .forwardRefused(let refusal): "forwardRefused:\(refusal.requests.count) \(refusal.reason)"
         case .transfer(let target): "transfer:\(target.map { "n\($0)" } ?? "anyone")"
         case .note: "note"
+        case .digest(let message): "digest \(message.summary)"
         }
     }
 

@@ -28,7 +28,7 @@ struct Progress {
 
 /// Something that a cluster in which all is well must stand.
 struct Trial {
-    enum Kind { case cut, calm, transfer, ordeal }
+    enum Kind { case cut, calm, transfer, ordeal, divergence }
 
     var kind: Kind
     /// The node that must lead, and the term if it has led before.
@@ -249,7 +249,7 @@ extension Simulation {
             if time > limit { fail("V3", "\(reason): \(states)") }
             return
         }
-        if !beginTrial() { isOver = true }
+        if !beginTrial(), !beginDivergence() { isOver = true }
     }
 
     private var openOperations: String {

@@ -31,6 +31,7 @@ extension Simulation {
             if trial.kind == .ordeal, let ordeal = plan.ordeal { begin(ordeal) }
         case .transfer: lookTransfer(trial)
         case .cut: lookCut(trial)
+        case .divergence: lookDivergence(trial)
         }
     }
 

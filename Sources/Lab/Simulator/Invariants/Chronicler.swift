@@ -68,6 +68,7 @@ public final class Chronicler: Observer {
         case .turn(let turn):
             // A disk may have gone bad since its node last used it.
             for node in chronicle.nodes { node.isInjured = simulation.nodes[node.index].isInjured }
+            for node in chronicle.nodes { node.hasDiverged = simulation.nodes[node.index].hasDiverged }
             try take(turn, chronicle, simulation)
         case .logTurn(let turn):
             let node = chronicle.nodes[turn.node]
@@ -237,7 +238,7 @@ extension Chronicler {
             }
         case .log(.persist): break
         case .client(let effect): try chronicle.tell(.client, .client(node.index, effect))
-        case .log, .checkpoint, .fetch, .cancelFetch:
+        case .log, .checkpoint, .fetch, .cancelFetch, .consistency:
             try chronicle.tell(.asks, .asks(node.index, effect))
         }
     }

@@ -31,8 +31,8 @@ extension Invariant {
 /// One of each: all promises of the product as it is.
 ///
 /// Not among them, because there is nothing yet that it could be about: I36 (leases of leaders). What I39 to
-/// I41 say of leases is a part of I42. I63 and the liveness promises V1 to V4, V6 and V8 are demanded by the
-/// simulation itself.
+/// I41 say of leases is a part of I42. I63 and the liveness promises V1 to V4, V6, V8 and V9 are demanded by
+/// the simulation itself.
 func allInvariants(seed: UInt64) -> [any Invariant] {
     [
         ElectionSafety(), TermsNeverGoBack(), OneVotePerTerm(), VotesForTheUpToDate(), LeadersDontVote(),
@@ -54,7 +54,7 @@ func allInvariants(seed: UInt64) -> [any Invariant] {
         TasksByTheRules(), WorkIsNotCutShort(), MessagesInOneOrder(),
         PartitionsHaveOneWorker(), JobsByTheRules(), SchedulesKeepTime(), HoldersStopInTime(),
         TimeComesRight(), ForgetfulNodesAbstain(), OldMembersReadAll(),
-        WatchesTellAll(seed: seed),
+        WatchesTellAll(seed: seed), HealthyReplicasServe(),
     ]
 }
 

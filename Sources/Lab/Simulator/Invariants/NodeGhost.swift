@@ -14,6 +14,8 @@ final class NodeGhost {
     var isPaused = false
     /// Whether its process was told that it belongs to the cluster no more.
     var isRemoved = false
+    /// Whether its state was made to diverge.
+    var hasDiverged = false
     /// Counts the starts.
     var life = 0
     /// At the end of its last turn; in the facts of a turn's end `before` is the turn before.

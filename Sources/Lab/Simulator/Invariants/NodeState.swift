@@ -11,6 +11,8 @@ struct NodeState: Sendable {
     var vote: NodeID?
     /// Whether it takes no part in decisions, since it may have forgotten something.
     var abstains = false
+    /// Whether it is out of service because its state has diverged.
+    var hasLeftService = false
     var leader: NodeID?
     var commit = LogIndex.zero
     /// The end of its log.
@@ -42,6 +44,7 @@ struct NodeState: Sendable {
         term = node.replica.raft.term
         vote = node.replica.raft.vote
         abstains = node.replica.raft.abstains
+        if case .diverged = node.outOfService { hasLeftService = true }
         leader = node.replica.raft.leader
         commit = node.replica.raft.commit
         last = node.replica.raft.lastPosition

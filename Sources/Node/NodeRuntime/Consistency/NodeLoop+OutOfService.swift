@@ -15,7 +15,7 @@ extension Plan {
         case .local(let plan):
             switch plan.view {
             case .doctor, .metrics, .probe, .health, .cluster, .members, .member, .leader, .raft, .raftLog,
-                .transitions, .state, .gossip, .detector, .clock:
+                .transitions, .state, .gossip, .detector, .clock, .verify:
                 true
             default: false
             }

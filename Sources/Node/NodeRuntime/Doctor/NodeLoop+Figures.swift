@@ -22,7 +22,8 @@ extension NodeLoop {
     func diagnose() -> Diagnosis {
         if let diagnosis = doctor.diagnosis, now < diagnosis.until { return diagnosis.found }
         let witness = witness
-        let figures = machineFigures() + clusterFigures() + lineFigures() + serviceFigures
+        let figures =
+            machineFigures() + clusterFigures() + lineFigures() + serviceFigures + [consistencyFigures]
         let shared = SharedFigures(keyspace: node.replica.keyspace, time: wall)
         let found = Diagnosis(
             own: figures.flatMap { $0.findings(by: witness) },

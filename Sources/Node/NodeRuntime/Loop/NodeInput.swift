@@ -4,6 +4,8 @@ import NodeCore
 import PeerTransport
 import Platform
 import Primitives
+import Replication
+import Store
 
 /// What the other threads tell the node loop.
 enum NodeInput: Sendable {
@@ -35,6 +37,8 @@ enum NodeInput: Sendable {
     case keptChanges(upTo: LogIndex?, failure: String?)
     /// The file of who asked for what can't be written, or can again.
     case audit(String)
+    /// A frozen state was hashed; nil if that was aborted.
+    case hashed(DigestRound, KeyspaceDigest?)
 }
 
 extension Mailbox {

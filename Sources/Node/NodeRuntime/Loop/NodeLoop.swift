@@ -166,6 +166,7 @@ final class NodeLoop {
     var drain: Drain?
     /// Why clients are rejected; follows `node.outOfService` at the end of a turn.
     var outOfService: OutOfService?
+    let consistency = ConsistencyRuntime()
     var failure: String?
 
     init(
@@ -248,6 +249,7 @@ final class NodeLoop {
     func run() throws(StartError) {
         // What was due while the data was loaded is not late.
         runsSince = Clock.now()
+        try restoreDivergence()
         while true {
             turn()
             if let failure { throw .failure(failure) }
@@ -263,7 +265,7 @@ final class NodeLoop {
         if let faults { deadline = min(deadline, faults.deadline) }
         if !entitlement.isSettled { deadline = min(deadline, entitlement.deadline(of: node)) }
         deadline = min(deadline, levelDeadline, foundingDeadline, backupClock?.next ?? .never)
-        deadline = min(deadline, keptChanges?.next ?? .never)
+        deadline = min(deadline, keptChanges?.next ?? .never, consistency.deadline)
         if drain != nil { deadline = min(deadline, now + .milliseconds(20)) }
         if let consultation = doctor.consultation { deadline = min(deadline, consultation.deadline) }
         return deadline
@@ -312,6 +314,7 @@ final class NodeLoop {
         if nextHold <= now { renewHolds() }
         if faults != nil { progressFaults() }
         if !entitlement.isSettled { progressEntitlement() }
+        if consistency.deadline <= now { progressConsistency() }
         if levelDeadline <= now { progressLevel() }
         if foundingDeadline <= now { foundMembers() }
         if backupClock != nil, outOfService == nil { progressKeptBackups() }
@@ -381,6 +384,7 @@ final class NodeLoop {
             answer(request, envelope, wantsJSON: wantsJSON)
         case .fetch(let id, let reference, let source): fetch(id, reference, from: source)
         case .cancelFetch(let id): _ = peers.post(.cancelFetch(id: id))
+        case .consistency(let effect): carryOut(effect)
         case .client(let effect): carryOut(effect)
         }
     }
@@ -408,7 +412,7 @@ final class NodeLoop {
         case .traced(let id, let trace, let peer, let reason): tell(id, trace, from: peer, reason)
         case .transferEnded(let target, let outcome): endTransfer(to: target, outcome)
         case .transition(let transition): note(transition)
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot: break  // The node has seen to them.
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Done by the node.
         }
     }
 
@@ -430,6 +434,7 @@ final class NodeLoop {
         case .secrets(let news): take(news)
         case .keptChanges(let last, let failure): takeKeptChanges(upTo: last, failure)
         case .audit(let trouble): report(.warning(trouble))
+        case .hashed(let round, let digest): step(.hashed(round, digest))
         }
     }
 

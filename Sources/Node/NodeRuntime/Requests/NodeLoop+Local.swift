@@ -42,6 +42,7 @@ extension NodeLoop {
             waiters.isStirred = true
         case .backup(let query): backup(query, plan, on: connection)
         case .doctor: examine(plan.traits, on: connection)
+        case .verify: verify(plan, on: connection)
         case .inbox(let query) where query.wait != nil && !hasNews(for: plan):
             hold(connection, .message(plan), until: now + (query.wait ?? .zero), plan.traits)
         case .raftLog(let from, let limit):
@@ -76,7 +77,7 @@ extension NodeLoop {
         case .metrics(let openMetrics):
             metrics.note(watches, streams, seatLines)
             metrics.note(clockWatch)
-            metrics.note(outOfService)
+            metrics.note(consistencyFigures, count: node.consistency.comparisons, outOfService)
             metrics.note(audit, auditFile)
             metrics.note(node.replica.keyspace.coordination)
             metrics.note(datagrams.links, datagrams.events, outbox)

@@ -1,6 +1,7 @@
 import API
 import Consensus
 import Faults
+import Findings
 import HTTP
 import HTTPServer
 import NodeCore
@@ -35,7 +36,7 @@ struct NodeMetrics {
     private let expiredLeases: Metrics.Counter
     private let late: Metrics.Gauge
     private let certificateEnd: Metrics.Gauge
-    private let outOfService: Metrics.Gauge
+    private let consistency: ConsistencyMetrics
     private var status: StatusMetrics
     private let watches: WatchMetrics
     private let gossip: GossipMetrics
@@ -108,8 +109,7 @@ struct NodeMetrics {
         certificateEnd = metrics.gauge(
             "parley_certificate_end_timestamp_seconds",
             help: "When the node's certificate ends, in seconds since 1970; 0 if it has none.")
-        outOfService = metrics.gauge(
-            "parley_out_of_service", help: "1 if the node rejects clients until an operator acts.")
+        consistency = ConsistencyMetrics(&metrics)
         watches = WatchMetrics(&metrics)
         gossip = GossipMetrics(&metrics)
         clock = ClockMetrics(&metrics)
@@ -126,8 +126,10 @@ struct NodeMetrics {
 
     private static let usual: Set<String> = ["/kv/{key...}", "/txn"]
 
-    /// Records whether the node is out of service.
-    mutating func note(_ reason: OutOfService?) { metrics.set(outOfService, to: reason == nil ? 0 : 1) }
+    /// Records the comparisons of states, and whether the node is out of service.
+    mutating func note(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?) {
+        consistency.set(figures, count: count, reason, in: &metrics)
+    }
 
     /// Notes what the node thinks of the others.
     mutating func note(_ status: GossipStatus) { gossip.set(status, in: &metrics) }

@@ -38,7 +38,7 @@ final class EqualStates: Invariant {
     }
 
     private func compareDigests(_ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
-        guard let keyspace = chronicle.source?.keyspace(of: node.index) else { return }
+        guard !node.hasDiverged, let keyspace = chronicle.source?.keyspace(of: node.index) else { return }
         spent += node.now.state.count + 2 * node.now.state.historyCount
         guard let expected = chronicle.digest(at: node.now.applied) else { return }
         let digest = keyspace.digest

@@ -1,0 +1,42 @@
+package import Primitives
+
+/// What the comparisons of the replicas' states have found.
+package struct ConsistencyFigures: Judged {
+    /// A replica that has not been compared for longer than this is reported.
+    private static let maxAge = Instant.Span.seconds(3_600)
+
+    /// The index of a mismatch in which no digest had a majority.
+    package var mismatchIndex: LogIndex?
+    /// The replicas' digests at that index.
+    package var digests: [(node: String, digest: UInt64)] = []
+    /// For how long this replica could have been compared and was not.
+    package var age = Instant.Span.zero
+
+    package init() {}
+
+    package func findings(by witness: Witness) -> [Finding] {
+        let verify = "parley verify --endpoints \(witness.url)"
+        var findings: [Finding] = []
+        if let mismatchIndex {
+            let names = digests.map(\.node)
+            findings.append(
+                Finding(
+                    .replicasDiverged, .critical,
+                    "The states of \(list(names)) have diverged, and none has a majority, so no node was "
+                        + "taken out of service. Decide which is right, and replace the others' data.",
+                    on: names,
+                    [Fact("index", Int(clamping: mismatchIndex.rawValue))]
+                        + digests.map { Fact($0.node, hexadecimal($0.digest, digits: 16)) },
+                    effect: "The same read may return different data on different nodes.", next: verify))
+        }
+        if age > Self.maxAge {
+            findings.append(
+                Finding(
+                    .stateUnverified, .warning,
+                    "The state of \(witness.node) has not been compared with another replica's for "
+                        + "\(words(age)).", on: [witness.node], since: witness.ago(age),
+                    effect: "Clients notice nothing, but a divergence would not be detected.", next: verify))
+        }
+        return findings
+    }
+}

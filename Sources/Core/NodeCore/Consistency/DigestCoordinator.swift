@@ -1,0 +1,156 @@
+import Consensus
+import Primitives
+import Replication
+
+/// The leader's half of the comparison: when a round begins, whom it waits for, and what its result is.
+struct DigestCoordinator: Sendable {
+    /// How often replicas that owe a digest are polled.
+    static let pollInterval = Instant.Span.milliseconds(500)
+    /// How long a replica may be silent before the round ends without it.
+    static let responseTimeout = Instant.Span.seconds(3)
+    /// How long a replica may take to reach the round's index.
+    static let catchUpTimeout = Instant.Span.seconds(10)
+    /// How long a replica may hash.
+    static let hashTimeout = Instant.Span.seconds(3_600)
+    /// The longest time between two rounds, however large the state is.
+    static let maxInterval = Instant.Span.seconds(900)
+    /// The shortest time between the end of a round and one that was requested.
+    static let requestPause = Instant.Span.milliseconds(100)
+    /// How often a round is begun again because a replica missed its index.
+    static let maxRestarts = 3
+
+    /// What the leader has to do.
+    enum Action: Equatable {
+        case poll(DigestRound, [NodeID])
+        case publish(DigestComparison)
+    }
+
+    private struct Running {
+        let round: DigestRound
+        let configuration: Configuration
+        let began: Instant
+        var reports: [(report: DigestReport, heard: Instant)]
+        var nextPoll: Instant
+    }
+
+    let term: Term
+    private let minInterval: Instant.Span
+    private var running: Running?
+    private var count: UInt64 = 0
+    private var restarts = 0
+    /// A new leader compares at once: it is about to send snapshots of its state.
+    private var isRequested = true
+    private var endedAt: Instant
+    /// The index of the last round, if it left nothing open.
+    private var settledIndex: LogIndex?
+    /// The size of the state when it was last hashed.
+    var stateBytes = 0
+
+    init(term: Term, minInterval: Instant.Span, at now: Instant) {
+        (self.term, self.minInterval, endedAt) = (term, minInterval, now)
+    }
+
+    /// The time between scheduled rounds. A core hashes about 500 MB/s, so this takes about 0.5 % of one, and
+    /// a fifth of that while the log does not grow.
+    func interval(isIdle: Bool) -> Instant.Span {
+        let forSize = Instant.Span.milliseconds(stateBytes / 2_500)
+        return min(isIdle ? max(minInterval * 2, forSize * 5) : max(minInterval, forSize), Self.maxInterval)
+    }
+
+    /// When `advance` has to be called next.
+    func deadline(at now: Instant) -> Instant {
+        if let running { return running.nextPoll }
+        if isRequested { return endedAt + Self.requestPause }
+        // After the shorter interval it depends on the log, which is looked at from time to time.
+        let due = endedAt + interval(isIdle: false)
+        return due > now ? due : now + minInterval
+    }
+
+    /// A replica wants a round later than `round`.
+    mutating func request(after round: DigestRound) {
+        if running.map({ $0.round <= round }) ?? true { isRequested = true }
+    }
+
+    /// Records a replica's report.
+    mutating func receive(_ report: DigestReport, in round: DigestRound, at now: Instant) {
+        guard running?.round == round,
+            let position = running?.reports.firstIndex(where: { $0.report.node == report.node }),
+            // A late response to an earlier poll must not replace the digest.
+            running?.reports[position].report.digest == nil
+        else { return }
+        running?.reports[position] = (report, now)
+    }
+
+    /// Begins, continues or ends a round.
+    mutating func advance(at now: Instant, lastIndex: LogIndex, configuration: Configuration) -> Action? {
+        guard let current = running else {
+            let isIdle = settledIndex == lastIndex
+            guard now >= endedAt + (isRequested ? Self.requestPause : interval(isIdle: isIdle)) else {
+                return nil
+            }
+            (isRequested, restarts) = (false, 0)
+            return begin(at: now, lastIndex, configuration)
+        }
+        if restarts < Self.maxRestarts, current.reports.contains(where: { $0.report.status == .missed }) {
+            restarts += 1
+            return begin(at: now, lastIndex, configuration)
+        }
+        let awaited = current.reports.filter { isAwaited($0.report, heard: $0.heard, current.began, now) }
+        guard !awaited.isEmpty else { return .publish(end(current, at: now)) }
+        guard now >= current.nextPoll else { return nil }
+        running?.nextPoll = now + Self.pollInterval
+        return .poll(current.round, awaited.map(\.report.node))
+    }
+
+    /// No replica can have applied more than the leader's last entry, and the poll is sent before later ones.
+    private mutating func begin(
+        at now: Instant, _ lastIndex: LogIndex, _ configuration: Configuration
+    ) -> Action {
+        count += 1
+        let round = DigestRound(term: term, number: count, index: lastIndex)
+        running = Running(
+            round: round, configuration: configuration, began: now,
+            reports: configuration.members.map { (DigestReport(node: $0, status: .unreachable), now) },
+            nextPoll: now + Self.pollInterval)
+        return .poll(round, configuration.members)
+    }
+
+    private func isAwaited(_ report: DigestReport, heard: Instant, _ began: Instant, _ now: Instant) -> Bool {
+        guard now - heard < Self.responseTimeout else { return false }
+        return switch report.status {
+        case .unreachable: true
+        case .behind: now - began < Self.catchUpTimeout
+        case .hashing: now - began < Self.hashTimeout
+        case .missed, .aborted, .digest: false
+        }
+    }
+
+    private mutating func end(_ current: Running, at now: Instant) -> DigestComparison {
+        let reports = current.reports.map { report, heard in
+            var report = report
+            switch report.status {
+            case .behind, .hashing: if now - heard >= Self.responseTimeout { report.status = .unreachable }
+            case .unreachable, .missed, .aborted, .digest: break
+            }
+            return report
+        }
+        let comparison = DigestComparison(
+            round: current.round, reports: reports,
+            majority: Self.majority(of: reports, in: current.configuration))
+        // An unreachable replica is no reason to hurry: it requests a round when it restarts.
+        let isSettled =
+            !comparison.hasMismatch && reports.allSatisfy { $0.digest != nil || $0.status == .unreachable }
+        (running, endedAt, settledIndex) = (nil, now, isSettled ? current.round.index : nil)
+        return comparison
+    }
+
+    /// The digest that a quorum of the voters has, and more than half of all replicas that reported one. The
+    /// second condition keeps a single voter from overruling its learner.
+    static func majority(of reports: [DigestReport], in configuration: Configuration) -> UInt64? {
+        let digests = reports.compactMap(\.countedDigest)
+        return digests.first { digest in
+            let holders = reports.filter { $0.countedDigest == digest }.map(\.node)
+            return holders.count * 2 > digests.count && configuration.quorum.isReached(by: holders.contains)
+        }
+    }
+}

@@ -1,0 +1,254 @@
+// Every replica's half of the comparison of states. The leader names a log index, each replica hashes a
+// frozen copy of its state at that index, and the leader sends the table of digests to all. Nothing is
+// written to the log, so an idle cluster does not grow.
+import Consensus
+public import Primitives
+public import Replication
+public import Store
+
+/// What a ``Node`` asks of its owner for the comparison of states.
+public enum ConsistencyEffect: Sendable {
+    /// Hash this state off the node's thread, and report ``NodeEvent/hashed(_:_:)``.
+    case hash(Keyspace, DigestRound)
+    /// Stop hashing and release the state.
+    case cancel
+    /// A round has ended. The node has already acted on the result.
+    case compared(DigestComparison)
+}
+
+/// What a node knows of the comparisons of states.
+public struct ConsistencyState: Sendable {
+    /// How often a node repeats its request for a round.
+    static let requestInterval = Instant.Span.milliseconds(500)
+
+    /// The latest round that the node has heard of.
+    public fileprivate(set) var round = DigestRound.zero
+    /// A mismatch in which no digest had a majority, until the same replicas are compared again.
+    public fileprivate(set) var undecided: DigestComparison?
+    /// When this replica's digest was last compared with another one's.
+    public fileprivate(set) var comparedAt: Instant?
+    /// How often that has happened.
+    public fileprivate(set) var comparisons: UInt64 = 0
+
+    /// When ``Node/advanceConsistency(_:_:)`` is due.
+    var deadline: Instant
+    /// This replica's progress in `round`; nil once that has ended.
+    fileprivate var status: DigestReport.Status?
+    /// The leader that runs `round`.
+    fileprivate var leader: NodeID?
+    /// The latest round whose result has arrived.
+    fileprivate var ended = DigestRound.zero
+    /// The node wants a round later than this one. A node that starts wants one for the state that it read.
+    fileprivate var wantedAfter: DigestRound? = .zero
+    fileprivate var nextRequest = Instant.zero
+    /// Exists on the leader. An array keeps it out of line, since nodes are copied.
+    fileprivate var coordinator: [DigestCoordinator] = []
+
+    init(isEnabled: Bool) { deadline = isEnabled ? .zero : .never }
+
+    /// Makes the node look at the comparison in its next turn.
+    mutating func wake() { deadline = .zero }
+
+    /// Asks for a round that begins after now.
+    mutating func request() {
+        (wantedAfter, nextRequest) = (round, .zero)
+        wake()
+    }
+}
+
+extension Node {
+    /// Whether the cluster's format level allows comparisons.
+    public var canCompareStates: Bool {
+        max(replica.keyspace.agreedLevel, replica.limits.leastLevel) >= .stateDigests
+    }
+
+    /// Asks for a comparison. Its result is the first with a round later than the one returned.
+    public mutating func requestComparison() -> DigestRound {
+        consistency.request()
+        return consistency.round
+    }
+
+    /// Changes the state behind the log's back, for tests of the comparison.
+    package mutating func injectDivergence(_ value: UInt8) { replica.injectDivergence(value) }
+
+    /// A new leader starts to coordinate, and a state that came in a snapshot is compared soon.
+    mutating func followConsistency(after effect: ReplicaEffect) {
+        guard replica.limits.digestInterval != nil else { return }
+        if case .replaced = effect { consistency.request() } else { consistency.wake() }
+    }
+
+    /// Runs before the replica ends its turn, so that a poll is sent ahead of the turn's entries.
+    mutating func advanceConsistency(_ now: Instant, _ wall: WallTime) {
+        guard let interval = replica.limits.digestInterval, !isRemoved else {
+            return consistency.deadline = .never
+        }
+        let leads = replica.raft.role == .leader
+        if !leads || consistency.coordinator.first?.term != replica.raft.term { consistency.coordinator = [] }
+        guard canCompareStates else { return consistency.deadline = now + ConsistencyState.requestInterval }
+        if leads, consistency.coordinator.isEmpty {
+            consistency.coordinator = [
+                DigestCoordinator(term: replica.raft.term, minInterval: interval, at: now)
+            ]
+        }
+        sendRequest(now, wall)
+        var deadline = consistency.wantedAfter == nil ? .never : consistency.nextRequest
+        if leads {
+            // A node that is alone has nothing to compare, unless it is asked for its digest.
+            if links.isEmpty, consistency.wantedAfter == nil {
+                deadline = now + interval
+            } else {
+                coordinate(now, wall)
+                let next = consistency.coordinator[0].deadline(at: now)
+                deadline = min(deadline, next)
+            }
+        }
+        consistency.deadline = deadline
+    }
+
+    private mutating func sendRequest(_ now: Instant, _ wall: WallTime) {
+        guard let round = consistency.wantedAfter, now >= consistency.nextRequest else { return }
+        consistency.nextRequest = now + ConsistencyState.requestInterval
+        // A replica that is catching up, or does not hear the leader, would only cause useless rounds.
+        guard let leader = replica.raft.leader, let current = replica.currentAsOf,
+            now - current < DigestCoordinator.responseTimeout
+        else { return }
+        route(.request(after: round), to: leader, now, wall)
+    }
+
+    private mutating func coordinate(_ now: Instant, _ wall: WallTime) {
+        let (lastIndex, configuration) = (replica.raft.lastIndex, replica.raft.configuration)
+        // The leader's own report arrives at once, and may end the round.
+        while let action = consistency.coordinator[0].advance(
+            at: now, lastIndex: lastIndex, configuration: configuration)
+        {
+            switch action {
+            case .poll(let round, let nodes):
+                for node in nodes { route(.poll(round), to: node, now, wall) }
+            case .publish(let comparison):
+                // Its own result comes last, because that may end its leadership.
+                for report in comparison.reports where report.node != own {
+                    route(.result(comparison), to: report.node, now, wall)
+                }
+                conclude(comparison, now, wall)
+            }
+        }
+    }
+
+    private mutating func route(_ message: DigestMessage, to node: NodeID, _ now: Instant, _ wall: WallTime) {
+        if node == own {
+            receive(message, from: own, now, wall)
+        } else {
+            send(.digest(message), to: node, at: now, wall: wall)
+        }
+    }
+
+    mutating func receive(_ message: DigestMessage, from peer: NodeID, _ now: Instant, _ wall: WallTime) {
+        switch message {
+        case .request(let round):
+            guard !consistency.coordinator.isEmpty else { return }
+            consistency.coordinator[0].request(after: round)
+            consistency.wake()
+        case .report(let round, let report):
+            guard !consistency.coordinator.isEmpty, report.node == peer else { return }
+            consistency.coordinator[0].receive(report, in: round, at: now)
+            consistency.wake()
+        case .poll(let round): poll(round, from: peer, now, wall)
+        case .result(let comparison): conclude(comparison, now, wall)
+        }
+    }
+
+    private mutating func poll(_ round: DigestRound, from leader: NodeID, _ now: Instant, _ wall: WallTime) {
+        guard round >= consistency.round, round > consistency.ended else { return }
+        let applied = replica.keyspace.appliedIndex
+        if round > consistency.round {
+            stopHashing()
+            (consistency.round, consistency.leader, consistency.status) = (round, leader, .behind(applied))
+        }
+        if case .behind = consistency.status {
+            if applied > round.index {
+                consistency.status = .missed
+            } else {
+                consistency.status = applied == round.index ? .hashing : .behind(applied)
+                replica.freeze(at: round.index, into: &replicaEffects)
+            }
+        }
+        report(now, wall)
+    }
+
+    private mutating func report(_ now: Instant, _ wall: WallTime) {
+        guard let status = consistency.status, let leader = consistency.leader else { return }
+        let report = DigestReport(node: own, status: status, isOutOfService: outOfService != nil)
+        route(.report(consistency.round, report), to: leader, now, wall)
+    }
+
+    private mutating func stopHashing() {
+        if consistency.status == .hashing { pending.append(.consistency(.cancel)) }
+        consistency.status = nil
+        replica.freeze(at: nil, into: &replicaEffects)
+    }
+
+    /// The replica has reached the index that it was to freeze at.
+    mutating func hash(_ keyspace: Keyspace) {
+        // The round may have been replaced later in the same turn.
+        guard consistency.status != nil,
+            keyspace.appliedIndex == consistency.round.index || isPlanted(.freezesAtEndOfTurn)
+        else { return }
+        consistency.status = .hashing
+        pending.append(.consistency(.hash(keyspace, consistency.round)))
+    }
+
+    mutating func hashed(_ round: DigestRound, _ digest: KeyspaceDigest?, _ now: Instant, _ wall: WallTime) {
+        guard round == consistency.round, consistency.status == .hashing else { return }
+        consistency.status = digest.map { .digest($0.value) } ?? .aborted
+        if let digest, !consistency.coordinator.isEmpty {
+            consistency.coordinator[0].stateBytes = digest.bytes
+        }
+        report(now, wall)
+    }
+
+    /// A snapshot is about to replace the state, and needs the memory of the frozen copy.
+    mutating func abortHashing() {
+        guard consistency.status == .hashing else { return }
+        stopHashing()
+        consistency.status = .aborted
+    }
+
+    private mutating func conclude(_ comparison: DigestComparison, _ now: Instant, _ wall: WallTime) {
+        guard comparison.round >= consistency.round, comparison.round > consistency.ended else { return }
+        // The table may hold the digest of this node's previous process, whose data were replaced since.
+        let listed = comparison.reports.first { $0.node == own }?.digest
+        let tookPart =
+            comparison.round == consistency.round && listed.map { consistency.status == .digest($0) } == true
+        if let wanted = consistency.wantedAfter, comparison.round > wanted,
+            comparison.round == consistency.round
+        {
+            consistency.wantedAfter = nil
+        }
+        stopHashing()
+        (consistency.round, consistency.ended) = (comparison.round, comparison.round)
+        if tookPart, comparison.reports.contains(where: { $0.node != own && $0.countedDigest != nil }) {
+            consistency.comparedAt = now
+            consistency.comparisons += 1
+        }
+        updateUndecided(comparison)
+        let minority = comparison.minority
+        let unfit = comparison.reports.filter { $0.isOutOfService || minority.contains($0.node) }
+        replica.avoid(unfit.map(\.node))
+        pending.append(.consistency(.compared(comparison)))
+        if isPlanted(.leaderTrustsItself), replica.raft.role == .leader { return }
+        if tookPart, minority.contains(own) {
+            takeOutOfService(.diverged(at: comparison.round.index), at: now, wall: wall)
+        }
+    }
+
+    private mutating func updateUndecided(_ comparison: DigestComparison) {
+        if comparison.hasMismatch {
+            consistency.undecided = comparison.majority == nil ? comparison : nil
+        } else if let earlier = consistency.undecided {
+            // Stopping one of two replicas that differ settles nothing.
+            let involved = earlier.reports.filter { $0.countedDigest != nil }.map(\.node)
+            let isOpen = comparison.reports.contains { involved.contains($0.node) && $0.digest == nil }
+            if !isOpen { consistency.undecided = nil }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+public import Primitives
+
+/// One comparison of the replicas' states. Later rounds sort after earlier ones.
+public struct DigestRound: Sendable, Comparable {
+    /// The term of the leader that runs it.
+    public var term: Term
+    /// Counts that leader's rounds.
+    public var number: UInt64
+    /// The log index at which every replica hashes its state.
+    public var index: LogIndex
+
+    /// Creates a round.
+    public init(term: Term, number: UInt64, index: LogIndex) {
+        (self.term, self.number, self.index) = (term, number, index)
+    }
+
+    /// Sorts before every real round.
+    public static let zero = DigestRound(term: .zero, number: 0, index: .zero)
+
+    /// Orders rounds by when they began.
+    public static func < (a: DigestRound, b: DigestRound) -> Bool {
+        (a.term, a.number, a.index) < (b.term, b.number, b.index)
+    }
+}
+
+/// One replica's part in a round.
+public struct DigestReport: Sendable, Equatable {
+    /// How far the replica is.
+    public enum Status: Sendable, Equatable {
+        /// It has not responded.
+        case unreachable
+        /// It has applied the log only up to this index.
+        case behind(LogIndex)
+        /// It has frozen its state and is hashing it.
+        case hashing
+        /// It had passed the round's index when it learned of the round.
+        case missed
+        /// It gave up the frozen state, because it needed the memory.
+        case aborted
+        /// The digest of its state at the round's index.
+        case digest(UInt64)
+    }
+
+    /// The replica.
+    public var node: NodeID
+    /// How far it is.
+    public var status: Status
+    /// Whether it is out of service already; its digest is then shown, but not counted.
+    public var isOutOfService: Bool
+
+    /// Creates a report.
+    public init(node: NodeID, status: Status, isOutOfService: Bool = false) {
+        (self.node, self.status, self.isOutOfService) = (node, status, isOutOfService)
+    }
+
+    /// The digest, if there is one.
+    public var digest: UInt64? { if case .digest(let value) = status { value } else { nil } }
+    /// The digest, if it counts in the comparison.
+    public var countedDigest: UInt64? { isOutOfService ? nil : digest }
+}
+
+/// The result of a round.
+public struct DigestComparison: Sendable, Equatable {
+    /// The round.
+    public var round: DigestRound
+    /// One report for each member, in the order of their numbers.
+    public var reports: [DigestReport]
+    /// The digest that a majority has; nil if there is none.
+    public var majority: UInt64?
+
+    /// Creates a result.
+    public init(round: DigestRound, reports: [DigestReport], majority: UInt64?) {
+        (self.round, self.reports, self.majority) = (round, reports, majority)
+    }
+
+    /// Whether replicas that were in service have different digests.
+    public var hasMismatch: Bool { Set(reports.compactMap(\.countedDigest)).count > 1 }
+
+    /// The replicas whose digest differs from the majority's; none if there is no majority.
+    public var minority: [NodeID] {
+        guard let majority else { return [] }
+        return reports.filter { $0.digest != nil && $0.digest != majority }.map(\.node)
+    }
+}
+
+/// The messages with which replicas compare their states. They may be lost, repeated and reordered.
+public enum DigestMessage: Sendable, Equatable {
+    /// To the leader: run a round later than this one.
+    case request(after: DigestRound)
+    /// From the leader, repeated until the round ends: hash the state at the round's index, and report.
+    case poll(DigestRound)
+    /// To the leader, in response to a poll and when the digest is ready.
+    case report(DigestRound, DigestReport)
+    /// From the leader: the round has ended.
+    case result(DigestComparison)
+}

@@ -1,0 +1,23 @@
+import Consensus
+public import Primitives
+import Store
+
+extension Replica {
+    /// Emits ``ReplicaEffect/frozen(_:)`` when exactly `index` is applied, which may be now. Replaces an
+    /// earlier request; nil cancels it.
+    public mutating func freeze(at index: LogIndex?, into effects: inout [ReplicaEffect]) {
+        freezeAt = index
+        if keyspace.appliedIndex == index { freeze(into: &effects) }
+    }
+
+    mutating func freeze(into effects: inout [ReplicaEffect]) {
+        freezeAt = nil
+        effects.append(.frozen(keyspace))
+    }
+
+    /// Names the peers that are out of service, so that leadership is not offered to them.
+    public mutating func avoid(_ peers: [NodeID]) { raft.avoid(peers) }
+
+    /// Changes the state behind the log's back, for tests of the comparison.
+    package mutating func injectDivergence(_ value: UInt8) { keyspace.injectDivergence(value) }
+}

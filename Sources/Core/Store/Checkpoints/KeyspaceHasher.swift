@@ -1,0 +1,64 @@
+import Primitives
+
+/// The digest of a whole state, and the number of bytes that went into it.
+public struct KeyspaceDigest: Sendable, Equatable {
+    /// Equal on all healthy replicas at the same log index.
+    public let value: UInt64
+    /// A measure of what it cost to compute.
+    public let bytes: Int
+
+    /// Creates a digest.
+    public init(value: UInt64, bytes: Int) { (self.value, self.bytes) = (value, bytes) }
+}
+
+/// Hashes a frozen keyspace in small steps.
+///
+/// It hashes the bytes of the state's checkpoint. So it covers exactly what survives a restart or a snapshot,
+/// including rows added later, and nothing that is local to a replica. Nodes of different releases compare
+/// the results: any change to those bytes, even to the size of blocks, needs a new format level.
+public struct KeyspaceHasher: Sendable {
+    /// Nil once the writer has taken over.
+    private var keyspace: Keyspace?
+    private var writer: CheckpointWriter?
+    private var hash = WordHash()
+    private var bytes = 0
+
+    /// Starts with the state as it is now.
+    public init(_ keyspace: Keyspace) { self.keyspace = keyspace }
+
+    /// Does about one block's worth of work. Returns the digest when the whole state has been read.
+    public mutating func step() -> KeyspaceDigest? {
+        if keyspace?.isHistoryComplete == false {
+            keyspace?.putIntoHistory(4_096)
+            return nil
+        }
+        if let keyspace = keyspace.take() {
+            // A checkpoint recomputes these counters, but they decide what is compacted and rejected.
+            for count in [keyspace.logicalBytes, keyspace.historyBytes, keyspace.coordination.byteCount] {
+                hash.add(UInt64(truncatingIfNeeded: count))
+            }
+            writer = CheckpointWriter(keyspace, cluster: ClusterID(0))
+        }
+        let end = bytes + CheckpointFormat.blockCount
+        while bytes < end {
+            guard let chunk = writer?.next() else { return KeyspaceDigest(value: hash.value, bytes: bytes) }
+            unsafe chunk.withUnsafeBytes { unsafe hash.add($0) }
+            bytes += chunk.count
+        }
+        return nil
+    }
+
+    /// Does all the remaining work at once.
+    public mutating func finish() -> KeyspaceDigest {
+        while true {
+            if let digest = step() { return digest }
+        }
+    }
+}
+
+extension Keyspace {
+    /// Adds a row that no command wrote and none reads, so that tests can make a replica diverge.
+    package mutating func injectDivergence(_ value: UInt8) {
+        coordination.set(RowKey(.seatToken, UInt64.max), bytes: [value])
+    }
+}

@@ -1,0 +1,114 @@
+// GET /verify: the replicas' digests at one log index.
+
+public import HTTP
+import JSON
+public import Primitives
+import Store
+
+/// The result of comparing the replicas' states.
+public struct Verification: Sendable {
+    /// What is known of one member.
+    public enum Status: String, Sendable {
+        /// Its digest is the majority's, or that of all that reported one.
+        case agrees
+        /// Its digest differs from the majority's.
+        case diverged
+        /// The digests differ, and none has a majority.
+        case undecided
+        /// It was taken out of service earlier.
+        case outOfService = "out_of_service"
+        /// It did not respond.
+        case unreachable
+        /// It did not reach the index in time.
+        case behind
+        /// It responded, but computed no digest.
+        case skipped
+    }
+
+    /// One member's line.
+    public struct Member: Sendable {
+        let name: String
+        let status: Status
+        let index: LogIndex?
+        let digest: UInt64?
+
+        /// `index` is that of the digest, or the last one applied by a member that is behind.
+        public init(name: String, status: Status, index: LogIndex?, digest: UInt64?) {
+            (self.name, self.status, self.index, self.digest) = (name, status, index, digest)
+        }
+    }
+
+    let index: LogIndex
+    let members: [Member]
+
+    /// Creates the result for this index.
+    public init(index: LogIndex, members: [Member]) { (self.index, self.members) = (index, members) }
+
+    /// `consistent`, `diverged`, or `incomplete` if only digests are missing.
+    var result: String {
+        if members.contains(where: { [.diverged, .undecided, .outOfService].contains($0.status) }) {
+            return "diverged"
+        }
+        return members.allSatisfy { $0.status == .agrees } ? "consistent" : "incomplete"
+    }
+
+    /// The result in one line.
+    public var detail: String {
+        let clauses: [(Status, String)] = [
+            (.diverged, "diverged from the majority at index \(index), and taken out of service"),
+            (.undecided, "digest mismatch at index \(index), and no majority to say which has diverged"),
+            (.outOfService, "out of service, as parley doctor explains"),
+            (.unreachable, "unreachable, so not verified"),
+            (.behind, "behind index \(index), so not verified"),
+            (.skipped, "computed no digest, for lack of memory or time"),
+        ]
+        let problems = clauses.compactMap { status, text in
+            let names = members.filter { $0.status == status }.map(\.name)
+            return names.isEmpty ? nil : "\(names.joined(separator: ", ")): \(text)"
+        }
+        guard problems.isEmpty else { return problems.joined(separator: "; ") }
+        return members.count == 1
+            ? "the only member has no other to be compared with"
+            : "all \(members.count) members agree at index \(index)"
+    }
+}
+
+extension RouteEntry {
+    static let verification: [RouteEntry] = [
+        RouteEntry("verify", .get, "/verify", .admin(.cluster), [.timeout]) { api, asked throws(Problem) in
+            // Hashing a large state takes a while.
+            let timeout =
+                asked.parameters[.timeout] == nil
+                ? api.settings.limits.maximumTimeout : try api.timeout(asked.parameters)
+            let freshness = Freshness(level: .stale(maxLag: nil, orLinearizable: false), timeout: timeout)
+            return .local(
+                LocalPlan(view: .verify, freshness: freshness, traits: asked.traits, target: asked.target))
+        }
+    ]
+}
+
+extension NativeAPI {
+    /// Renders the result of a comparison. The status is 200 whether or not the members agree.
+    public func render(
+        _ verification: Verification, traits: RequestTraits, context: AnswerContext
+    ) -> HTTP.Response {
+        json(revision: context.revision, traits: traits, context: context) { json in
+            json.beginObject()
+            json.field("result", verification.result)
+            json.field("detail", verification.detail)
+            json.field("index", verification.index.rawValue)
+            json.name("members")
+            json.beginArray()
+            for member in verification.members {
+                json.beginObject()
+                json.field("name", member.name)
+                json.field("status", member.status.rawValue)
+                if let index = member.index { json.field("index", index.rawValue) }
+                if let digest = member.digest { json.field("digest", hexadecimal(digest, digits: 16)) }
+                json.endObject()
+            }
+            json.endArray()
+            json.endObject()
+        }
+    }
+}

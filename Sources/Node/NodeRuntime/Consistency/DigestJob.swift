@@ -1,0 +1,35 @@
+import Platform
+import Primitives
+import Replication
+import Store
+import Synchronization
+
+/// Hashes one frozen state on a thread of its own, which ends with the job.
+final class DigestJob: Sendable {
+    private let isCancelled = Atomic(false)
+
+    /// Starts the thread. It reports ``NodeInput/hashed(_:_:)`` unless it is cancelled.
+    init(
+        _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget, reports: Mailbox<NodeInput>
+    ) throws(SystemError) {
+        // The copy is free at first, but keeps alive whatever is overwritten or deleted meanwhile.
+        let ceiling = max(budget.warning, Memory.used() + budget.limit / 64)
+        _ = try startThread(named: "digest", owning: KeyspaceHasher(keyspace)) { [self] hasher in
+            let digest = run(hasher) { Memory.used() <= ceiling }
+            if !isCancelled.load(ordering: .relaxed) { reports.deliver(.hashed(round, digest)) }
+        }
+    }
+
+    func cancel() { isCancelled.store(true, ordering: .relaxed) }
+
+    /// Works a quarter of the time. Returns nil if the job was cancelled or memory ran short.
+    private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> KeyspaceDigest? {
+        while !isCancelled.load(ordering: .relaxed), hasMemory() {
+            let start = Clock.now()
+            if let digest = hasher.step() { return digest }
+            // The limit matters when the step was long only because the thread was preempted.
+            CurrentThread.sleep(for: min((Clock.now() - start) * 3, .milliseconds(30)))
+        }
+        return nil
+    }
+}
