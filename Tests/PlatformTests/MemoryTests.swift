@@ -17,6 +17,14 @@ import Testing
         #expect(limit("0::/a/b\n", [:]) == nil)
     }
 
+    @Test func `the throttling limit counts too, and what a container inherits unseen`() {
+        let files = ["/sys/fs/cgroup/a/b/memory.max": "2000\n", "/sys/fs/cgroup/a/memory.high": "1500\n"]
+        #expect(limit("0::/a/b\n", files) == 1500)
+        #expect(limit("0::/\n", ["/sys/fs/cgroup/memory.high": "max\n"]) == nil)
+        let stat = "cache 5\nhierarchical_memory_limit 700\nhierarchical_memsw_limit 9\n"
+        #expect(limit("4:memory:/x\n", ["/sys/fs/cgroup/memory/memory.stat": stat]) == 700)
+    }
+
     @Test func `a container that sees its own group as the topmost one`() {
         let groups = "5:cpuset:/docker/x\n4:cpu,memory:/docker/x\n0::/\n"
         #expect(limit(groups, ["/sys/fs/cgroup/memory/memory.limit_in_bytes": "384\n"]) == 384)

@@ -42,6 +42,22 @@ import Testing
         #expect(owner.turn(owner.put(4, "d", value)).refused.isEmpty)
     }
 
+    @Test func `results go on without room until the reserve is used up, and deletions even then`() {
+        var owner = Owner()
+        owner.lead()
+        owner.turn(.memory(room: 0))
+        owner.replica.allowReserve(bytes: 15_000)
+        let result = [UInt8](repeating: 0, count: 10_000)
+        let complete = Store.Operation.coordinate(.task(.complete(TaskID(1), token: 1, result: result)))
+        let forwarded = Command(requestID: Owner.request(4), time: owner.wall, operation: complete)
+        let forward = Forward(term: owner.replica.raft.term, commands: [forwarded.encode()])
+        let effects = owner.turn(
+            write(1, complete, owner), write(2, complete, owner), write(3, .deleteRange(.all), owner),
+            .received(.forward(forward), from: NodeID(3)))
+        #expect(effects.refused == [2: .storageFull])
+        #expect(effects.forwardRefusals.map(\.requests) == [[Owner.request(4)]])
+    }
+
     @Test func `an idle leader frees what was compacted, and sleeps then`() {
         var owner = Owner()
         owner.lead()

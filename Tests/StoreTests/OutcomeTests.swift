@@ -131,7 +131,7 @@ import Testing
 
     // MARK: Requests that wait
 
-    private static func acquire(_ owner: String, wait: Int64 = 60_000) -> Operation {
+    static func acquire(_ owner: String, wait: Int64 = 60_000) -> Operation {
         .coordinate(.seat(.acquire(SeatRequest(SeatName(.lock, "x"), owner: owner, wait: wait))))
     }
 

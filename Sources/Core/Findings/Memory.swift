@@ -3,24 +3,47 @@ package struct MemoryFigures: Judged {
     private let used, warning, limit: Int
     /// Whether writes that need room are refused for it.
     private let isFull: Bool
+    /// The estimated bytes by category, the largest first.
+    private let categories: [(name: String, bytes: Int)]
 
     /// From `warning` on it runs out.
-    package init(used: Int, warning: Int, limit: Int, isFull: Bool) {
+    package init(
+        used: Int, warning: Int, limit: Int, isFull: Bool, categories: [(name: String, bytes: Int)] = []
+    ) {
         (self.used, self.warning, self.limit, self.isFull) = (used, warning, limit, isFull)
+        self.categories = categories.filter { $0.bytes > 0 }.sorted { $0.bytes > $1.bytes }
     }
 
     package func findings(by witness: Witness) -> [Finding] {
         guard isFull || used >= warning else { return [] }
-        let detail = "\(witness.node) uses \(size(used)) of the \(size(limit)) of memory that it may have."
+        let largest = list(categories.prefix(3).map { "\($0.name) (\(size($0.bytes)))" })
+        let detail =
+            "\(witness.node) uses \(size(used)) of the \(size(limit)) of memory that it may have"
+            + (categories.isEmpty ? "." : ", mostly for \(largest).")
         return [
             Finding(
                 isFull ? .memoryFull : .memoryLow, isFull ? .critical : .warning, detail, on: [witness.node],
-                [Fact("used_bytes", used), Fact("limit_bytes", limit)],
+                [Fact("used_bytes", used), Fact("limit_bytes", limit)]
+                    + categories.map { Fact("\($0.name)_bytes", $0.bytes) },
                 effect: isFull
                     ? "The cluster refuses writes that need room (memory_full); reads and deletions go on."
                     : "History is given up early; a little more, and writes that need room are refused.",
-                next: "curl -X PATCH '\(witness.url)/compaction?max_age=1h'")
+                next: nextStep(at: witness.url))
         ]
+    }
+
+    /// A command for the largest category that an operator can shrink.
+    private func nextStep(at url: String) -> String {
+        let compaction = "curl -X PATCH '\(url)/compaction?max_age=1h'"
+        let steps = [
+            "history": compaction,
+            "keys": "curl '\(url)/kv?delimiter=/'  # then delete keys, or raise --memory-limit",
+            "tasks": "curl '\(url)/tasks?state=ready'  # then start workers, or cancel tasks",
+            "jobs": "curl '\(url)/jobs'  # then finish or cancel jobs",
+            "queues": "curl '\(url)/queues'  # then consume, purge or delete queues",
+            "logged_messages": "curl '\(url)/participants'  # then empty their inboxes",
+        ]
+        return categories.compactMap { steps[$0.name] }.first ?? compaction
     }
 }
 

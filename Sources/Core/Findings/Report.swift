@@ -8,6 +8,8 @@ package struct Report: Sendable, Equatable {
     package var findings: [Finding]
     /// What could not be learnt, in sentences.
     package var unknown: [String]
+    /// The bytes of memory that the node uses, by category.
+    package var memory: [JSONValue.Member] = []
 
     /// Puts findings in their order.
     package init(of node: String, _ findings: [Finding], unknown: [String] = []) {
@@ -26,6 +28,9 @@ package struct Report: Sendable, Equatable {
         json.beginArray()
         for text in unknown { json.string(text) }
         json.endArray()
+        guard !memory.isEmpty else { return }
+        json.name("memory_bytes")
+        json.value(.object(memory))
     }
 
     /// Reads what ``write(to:)`` wrote, perhaps that of another release; nil if it is something else.
@@ -36,5 +41,6 @@ package struct Report: Sendable, Equatable {
         self.node = node
         self.findings = findings.compactMap { Finding($0) }
         unknown = json["unknown"]?.elements?.compactMap(\.string) ?? []
+        memory = json["memory_bytes"]?.members ?? []
     }
 }

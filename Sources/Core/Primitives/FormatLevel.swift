@@ -28,6 +28,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let sweptLeases = FormatLevel(2)
     /// From this one on, the state holds the random identity of its history.
     public static let historyIdentity = FormatLevel(3)
+    /// From this one on, the state holds a memory budget for its caches.
+    public static let cacheBudget = FormatLevel(3)
     /// What this build reads.
     public static let newest = FormatLevel(3)
 

@@ -1,6 +1,6 @@
 import Consensus
 import Primitives
-import Store
+package import Store
 
 // Memory and disk have an end. Whoever takes a write decides whether there is room for it, never the
 // replicated state, which must be the same on nodes that have more and on those that have less.
@@ -10,6 +10,8 @@ extension Replica {
     struct Room: Sendable {
         /// Bytes of writes that may be taken until the owner has looked at its memory again.
         var bytes = Int.max
+        /// Likewise for writes that finish work, which may go on when there is no other room.
+        var reserve = Int.max
         /// When history is freed next; never if there is none to free.
         var freeAt = Instant.never
     }
@@ -22,10 +24,11 @@ extension Replica {
 
     /// Whether there is no room for what an operation adds. What there is room for counts from now on.
     mutating func lacksRoom(for operation: Store.Operation) -> Bool {
-        guard refusesWrites || room.bytes < .max && !isPlanted(.writesWithoutMemory),
-            operation.needsRoom || isPlanted(.refusesDeletionsWithoutRoom)
-        else { return false }
-        return !takeRoom(operation.payloadCount)
+        guard refusesWrites || room.bytes < .max && !isPlanted(.writesWithoutMemory) else { return false }
+        guard operation.needsRoom || isPlanted(.refusesDeletionsWithoutRoom) else {
+            return lacksReserve(for: operation)
+        }
+        return !takeRoom(operation.storedBytes)
     }
 
     /// The same for a command that another node has encoded.
@@ -33,7 +36,28 @@ extension Replica {
         guard refusesWrites || room.bytes < .max && !isPlanted(.takesForwardsWithoutMemory) else {
             return false
         }
-        return !takeRoom(payload.count) && Command.needsRoom(encoded: payload)
+        if takeRoom(payload.count) { return false }
+        guard let operation = (try? Command(decoding: payload))?.operation else { return true }
+        return operation.needsRoom || lacksReserve(for: operation)
+    }
+
+    private mutating func lacksReserve(for operation: Store.Operation) -> Bool {
+        guard room.reserve < .max, keyspace.usesReserve(operation) else { return false }
+        let count = operation.storedBytes
+        guard room.reserve >= count else { return true }
+        room.reserve -= count
+        return false
+    }
+
+    /// Sets how many bytes of writes that finish work are admitted until the next call.
+    public mutating func allowReserve(bytes: Int) { room.reserve = bytes }
+
+    /// The memory that the state, the entry cache and pending writes use.
+    package var memoryUsage: MemoryUsage {
+        var usage = keyspace.memoryUsage
+        usage[.entryCache] = cache.bytes
+        usage[.pendingWrites] = writes.bytes
+        return usage
     }
 
     private mutating func takeRoom(_ count: Int) -> Bool {

@@ -45,6 +45,7 @@ extension ClusterClient {
             return .held(token: try answer.json().need("token", in: answer), body: answer.body)
         case .answered(let answer):
             let problem = Problem(answer)
+            if answer.isOutcomeExpired { throw .unknownOutcome(problem.detail, requestID: problem.requestID) }
             if answer.status >= 500 || answer.status == 429 { return .open("\(endpoint): \(problem)") }
             guard ["lock_held", "election_lost", "no_permits"].contains(problem.code) else {
                 throw .refused(problem)

@@ -60,6 +60,8 @@ extension ClusterClient {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let answer) where answer.status == 204: return .none
         case .answered(let answer) where answer.status == 200: return .task(try Self.handout(answer))
+        // The task that this key claimed is handed out again when its claim times out.
+        case .answered(let answer) where answer.isOutcomeExpired: return .none
         case .answered(let answer):
             let problem = Problem(answer)
             if answer.status >= 500 || answer.status == 429 { return .open("\(endpoint): \(problem)") }

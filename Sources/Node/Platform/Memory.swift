@@ -23,19 +23,21 @@ public enum Memory {
         for line in groups.split(separator: "\n") {
             let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard parts.count == 3 else { continue }
-            let (root, file): (String, String)
+            let (root, files): (String, [String])
             if parts[1].isEmpty {
-                (root, file) = ("/sys/fs/cgroup", "memory.max")
+                // Above `memory.high` the kernel throttles the process until it hardly runs.
+                (root, files) = ("/sys/fs/cgroup", ["memory.max", "memory.high"])
             } else if parts[1].split(separator: ",").contains("memory") {
-                (root, file) = ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+                // `memory.stat` includes the limits of ancestors that a container can't see.
+                (root, files) = ("/sys/fs/cgroup/memory", ["memory.limit_in_bytes", "memory.stat"])
             } else {
                 continue
             }
             var path = parts[2]
             while true {
-                let text = read("\(root)\(path == "/" ? "" : path)/\(file)")
-                // Without a limit there is the word "max", or a number beyond all memory.
-                if let text, let limit = Int(text.prefix { $0 != "\n" }) {
+                for file in files {
+                    guard let limit = read("\(root)\(path == "/" ? "" : path)/\(file)").flatMap(parse)
+                    else { continue }
                     least = min(least ?? limit, limit)
                 }
                 guard let slash = path.lastIndex(of: "/") else { break }
@@ -43,6 +45,13 @@ public enum Memory {
             }
         }
         return least
+    }
+
+    /// Parses the limit in a cgroup file. Without a limit there is "max", or a number beyond all memory.
+    private static func parse(_ text: String) -> Int? {
+        let lines = text.split(separator: "\n")
+        let inherited = lines.first { $0.hasPrefix("hierarchical_memory_limit ") }?.split(separator: " ").last
+        return (inherited ?? lines.first).flatMap { Int($0) }.flatMap { $0 > 0 ? $0 : nil }
     }
 
     /// The bytes that the process has now, without what the kernel can take back, as of files.

@@ -125,7 +125,7 @@ extension ActionResult {
 enum ActionTable {
     private static let all: [any Action.Type] =
         QueueActions.all + BarrierActions.all + GroupActions.all + MemberActions.all
-        + AccessActions.all
+        + AccessActions.all + [SetCacheBudget.self]
 
     static let actions = Dictionary(uniqueKeysWithValues: all.map { ($0.code, $0) })
     static let results = Dictionary(all.map { result(of: $0) }) { first, _ in first }

@@ -1,3 +1,5 @@
+import Primitives
+
 // Which commands need room. Nothing here changes what a command does: the state never refuses one for want of
 // memory or disk, since that differs from node to node. Who takes writes decides, before they are proposed.
 
@@ -55,6 +57,49 @@ extension CoordinationCommand {
             }
         case .job(let command): if case .begin = command { true } else { false }
         case .participant(let command): if case .send = command { true } else { false }
+        }
+    }
+}
+
+// MARK: - The reserve
+
+extension Operation {
+    /// About the bytes that the operation adds to the state.
+    package var storedBytes: Int {
+        switch self {
+        case .coordinate(let command):
+            var writer = ByteWriter()
+            command.encode(into: &writer)
+            return writer.count + 4 * RowFootprint.rowOverhead
+        case .fenced(_, let operation): return operation.storedBytes
+        default: return payloadCount
+        }
+    }
+}
+
+extension Keyspace {
+    /// Whether an operation that needs no room can still make the state grow. Such operations finish work, so
+    /// they go on when memory is full, but only until the memory that a node keeps free runs out too.
+    package func usesReserve(_ operation: Operation) -> Bool {
+        switch operation {
+        case .fenced(_, let operation): usesReserve(operation)
+        case .coordinate(let command): usesReserve(command)
+        default: false
+        }
+    }
+
+    private func usesReserve(_ command: CoordinationCommand) -> Bool {
+        // With a budget, a new record of a cache evicts an old one.
+        let isUnbounded = !coordination.budget.isSet
+        return switch command {
+        case .task(.claim), .task(.progress), .job(.claim), .job(.complete), .seat(.proclaim): true
+        case .task(.fail(_, _, let reason, _)): !reason.isEmpty
+        case .task(.complete(_, _, let result)): isUnbounded && !result.isEmpty
+        case .task(.register(let name, _, _, _)): worker(name) == nil
+        case .participant(.register(let name, _, _, _)): participant(name) == nil
+        case .cancel: isUnbounded
+        case .act(let action): action.value is ReceiveMessages
+        default: false
         }
     }
 }

@@ -157,6 +157,8 @@ public enum CoordinationRefusal: Sendable, Equatable {
     case leaseExists(String)
     /// There is no room for more: see ``Limits/coordinationRows``.
     case full
+    /// The idempotency key was used before, but its record was evicted: the request is not applied again.
+    case outcomeEvicted
     /// What was asked of a queue can't be done.
     case queue(QueueRefusal)
     /// What was asked of a barrier can't be done.

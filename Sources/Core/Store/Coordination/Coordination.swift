@@ -44,6 +44,10 @@ public struct Coordination: Sendable {
     var leftGroups: Set<String> = []
     /// What is known of the rows of outcomes.
     var outcomes = OutcomeSummary()
+    /// The memory that the rows use.
+    var footprint = RowFootprint()
+    /// How much memory the caches may use; a copy of its row.
+    package internal(set) var budget = CacheBudget()
     /// How many tasks there are. The row of it is written before the command ends.
     public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsNew = true } }
     /// Whether the row of ``taskCounts`` says something else; false between commands.
@@ -119,6 +123,12 @@ public enum RowKind: UInt8, Sendable {
     case outcomeHours = 43
     /// A request with an idempotency key that waits in the state, by its id: the row of its outcome.
     case waitingOutcome = 44
+    /// The memory budget of the caches; one row.
+    case cacheBudget = 115
+    /// The size of a large outcome, by the number it was given.
+    case largeOutcome = 116
+    /// Hashes of the keys of evicted outcomes, by their row kind and a bucket.
+    case evictedKeys = 117
 
     /// A queue, by its name.
     case queue = 20
@@ -336,10 +346,12 @@ extension Coordination {
                 let spot = unsafe rows.spot(at: Place(key))
                 if let old = unsafe rows.element(at: spot) {
                     byteCount -= unsafe old._withUnsafeGuaranteedRef { $0.keyCount + $0.valueCount }
+                    unsafe footprint.remove(old.takeUnretainedValue())
                 }
                 byteCount += key.count + value.count
                 let record = unsafe Record.make(
                     key: key, value: value, createRevision: .zero, modRevision: .zero, version: 1)
+                unsafe footprint.add(record.takeUnretainedValue())
                 unsafe rows.put(record, at: spot)
             }
         }
@@ -350,6 +362,7 @@ extension Coordination {
         unsafe key.bytes.withUnsafeBytes { bytes in
             guard let old = unsafe rows.remove(at: Place(bytes)) else { return false }
             byteCount -= old.keyCount + old.valueCount
+            footprint.remove(old)
             return true
         }
     }
@@ -360,6 +373,7 @@ extension Coordination {
             unsafe rows.removeAll(from: $0, to: $1, inPartsOf: Limits.sweepCount)
         }.map { unsafe DeletedRecords($0) }
         for part in parts { part.forEach { byteCount -= $0.keyCount + $0.valueCount } }
+        for part in parts { part.forEach { footprint.remove($0) } }
         return parts
     }
 

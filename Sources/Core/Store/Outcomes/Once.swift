@@ -111,27 +111,28 @@ extension Keyspace {
             if let record = requests.find(id) {
                 return record.verdict == .cancelled ? .never : .known(record)
             }
-            if coordination.has(RowKey(cancelled: id)) { return .never }
+            if coordination.isCancelled(id) { return .never }
             return id.time <= requests.forgottenUpTo ? .expired : .unknown
         case .key(let key, let principal):
             // Whoever reads means his own.
             let row = RowKey(once: key, viewer?.judge.who.user ?? principal)
-            guard let row = coordination.value(row, as: OnceRow.self) else {
-                return .unknown
+            guard let known = coordination.value(row, as: OnceRow.self) else {
+                return coordination.wasEvicted(row) ? .expired : .unknown
             }
-            return row.outcome == nil ? .never : .known(row.record)
+            return known.outcome == nil ? .never : .known(known.record)
         }
     }
 
     /// What a command comes to without being carried out, because it was cancelled or carried out before; nil
     /// if it is to be carried out.
     mutating func knownOutcome(of request: RequestID, _ once: OnceKey?, principal: String) -> Outcome? {
-        forgetOldOutcomes()
-        if coordination.outcomes.hasCancelled, coordination.has(RowKey(cancelled: request)) {
+        coordination.evictOutcomes(steps: 4)
+        if coordination.outcomes.hasCancelled, coordination.isCancelled(request) {
             return .refused(.cancelled)
         }
         guard let once else { return nil }
-        if let known = coordination.value(RowKey(once: once.key, principal), as: OnceRow.self) {
+        let row = RowKey(once: once.key, principal)
+        if let known = coordination.value(row, as: OnceRow.self) {
             guard let outcome = known.outcome else { return .refused(.cancelled) }
             if isPlanted(.carriesOutRepeats) || isPlanted(.repeatWaitsAgain) && outcome.isWaiting {
                 return nil
@@ -141,6 +142,7 @@ extension Keyspace {
             }
             return .replayed(outcome, original: known.request)
         }
+        if coordination.wasEvicted(row) { return .refused(.coordination(.outcomeEvicted)) }
         return hasRoom ? nil : .refused(.coordination(.full))
     }
 
@@ -149,11 +151,15 @@ extension Keyspace {
         _ outcome: Outcome, of request: RequestID, _ once: OnceKey, principal: String
     ) {
         let row = RowKey(once: once.key, principal)
-        coordination.setOutcome(row, OnceRow(once, request, in: self, outcome))
-        coordination.remember(row)
-        guard outcome.isWaiting else { return }
-        coordination.set(RowKey(waiting: request), bytes: row.bytes)
-        coordination.outcomes.waiting += 1
+        let size = coordination.setOutcome(row, OnceRow(once, request, in: self, outcome))
+        let number = coordination.remember(row)
+        if outcome.isWaiting {
+            coordination.set(RowKey(waiting: request), bytes: row.bytes)
+            coordination.outcomes.waiting += 1
+        }
+        guard coordination.budget.isSet else { return }
+        coordination.recordSize(size, ofOutcome: number)
+        coordination.evictOutcomes(steps: Limits.sweepCount)
     }
 
     /// Makes the outcome of a request certain: one that was not carried out by now never will be.
@@ -172,22 +178,6 @@ extension Keyspace {
             coordination.remember(row)
         }
         return .coordinated(.request(.never))
-    }
-
-    /// Drops a few outcomes that have been remembered for long enough, or are too many.
-    private mutating func forgetOldOutcomes() {
-        for _ in 0..<4 {
-            let outcomes = coordination.outcomes
-            guard outcomes.count > 0,
-                outcomes.oldest <= outcomes.forgetUpTo || outcomes.count > Limits.outcomeCount
-                    || outcomes.bytes > Limits.outcomeBytes,
-                let (key, row) = coordination.first(RowKey(.outcomeAge))
-            else { return }
-            coordination.remove(key)
-            coordination.forgetOutcome(RowKey(bytes: row))
-            coordination.outcomes.count -= 1
-            coordination.outcomes.oldest = coordination.first(RowKey(.outcomeAge))?.key.lastNumber ?? 0
-        }
     }
 }
 
@@ -222,13 +212,20 @@ extension Coordination {
         }
     }
 
-    fileprivate mutating func setOutcome(_ row: RowKey, _ value: OnceRow?) {
+    fileprivate func isCancelled(_ request: RequestID) -> Bool {
+        let row = RowKey(cancelled: request)
+        return has(row) || wasEvicted(row)
+    }
+
+    /// Returns by how many bytes the rows grew.
+    @discardableResult fileprivate mutating func setOutcome(_ row: RowKey, _ value: OnceRow?) -> Int {
         let before = byteCount
         if let value { set(row, value) } else { set(row) }
         outcomes.bytes += byteCount - before
+        return byteCount - before
     }
 
-    fileprivate mutating func forgetOutcome(_ row: RowKey) {
+    mutating func forgetOutcome(_ row: RowKey) {
         if let once = row.kind == .outcome ? value(row, as: OnceRow.self) : nil,
             once.outcome?.isWaiting == true,
             remove(RowKey(waiting: once.request))
@@ -270,14 +267,15 @@ struct OutcomeHours: Coded {
 extension Coordination {
     private static let hour: Int64 = 3_600_000
 
-    /// Remembers since when a row is there that is kept for a day.
-    fileprivate mutating func remember(_ row: RowKey) {
+    /// Remembers since when a row is there that is kept for a day. Returns the number that gives its age.
+    @discardableResult mutating func remember(_ row: RowKey) -> UInt64 {
         let number = nextNumber()
         set(RowKey(.outcomeAge, number), bytes: row.bytes)
         if outcomes.count == 0 { outcomes.oldest = number }
         outcomes.count += 1
-        guard !has(OutcomeHours.key) else { return }
+        guard !has(OutcomeHours.key) else { return number }
         set(OutcomeHours.key, OutcomeHours(timer: arm(.outcomes, milliseconds: Self.hour)))
+        return number
     }
 
     /// An hour is over.
@@ -288,6 +286,8 @@ extension Coordination {
         outcomes.forgetUpTo = hours.forgetUpTo
         if outcomes.count == 0 {
             remove(OutcomeHours.key)
+            // The newest record is never evicted, so those that were are older and have expired too.
+            removeEvictedKeys()
             outcomes = OutcomeSummary()
             return
         }
@@ -301,7 +301,8 @@ extension Coordination {
         taskCounts = value(RowKey(.taskCounts)) ?? TaskCounts()
         areTaskCountsNew = false
         outcomes.count = count(RowKey(.outcomeAge))
-        outcomes.hasCancelled = first(RowKey(.cancelled)) != nil && !isPlanted(.restoreForgetsCancelled)
+        let hasCancelled = first(RowKey(.cancelled)) != nil || first(EvictedKeys.cancellations) != nil
+        outcomes.hasCancelled = hasCancelled && !isPlanted(.restoreForgetsCancelled)
         outcomes.waiting = isPlanted(.restoreForgetsWaitingKeys) ? 0 : count(RowKey(.waitingOutcome))
         outcomes.bytes = 0
         for kind in [RowKind.outcome, .cancelled] {
@@ -312,6 +313,15 @@ extension Coordination {
         }
         outcomes.oldest = first(RowKey(.outcomeAge))?.key.lastNumber ?? 0
         outcomes.forgetUpTo = value(OutcomeHours.key, as: OutcomeHours.self)?.forgetUpTo ?? 0
+        let largeSizes = keys(RowKey(.largeOutcome)).compactMap { value($0, as: Int.self) }
+        (outcomes.largeCount, outcomes.largeBytes) = (largeSizes.count, largeSizes.reduce(0, +))
+        budget = value(RowKey(.cacheBudget)) ?? CacheBudget()
+        var counted = RowFootprint()
+        forEachRecord(RowKey(bytes: [])) { row in
+            counted.add(row)
+            return true
+        }
+        footprint = counted
     }
 
     /// What the rows of outcomes come to, so that a command without an idempotency key need not look.
@@ -322,6 +332,8 @@ extension Coordination {
         var bytes = 0
         /// How many of them are about requests that still wait in the state.
         var waiting = 0
+        /// How many of them are listed as large, and their bytes.
+        var largeCount = 0, largeBytes = 0
         /// The lowest number of any.
         var oldest: UInt64 = 0
         /// Those with this number or a lower one are to be forgotten now.

@@ -304,6 +304,7 @@ extension CoordinationRefusal: Coded {
         case .leaseNotFound(let id): writer.form(1, id)
         case .leaseExists(let id): writer.form(2, id)
         case .full: writer.byte(3)
+        case .outcomeEvicted: writer.byte(115)
         case .queue(let refusal): writer.form(15, refusal)
         case .barrier(let refusal): writer.form(16, refusal)
         case .seat(let refusal): writer.form(10, refusal)
@@ -322,6 +323,7 @@ extension CoordinationRefusal: Coded {
         case 1: self = .leaseNotFound(try reader.string())
         case 2: self = .leaseExists(try reader.string())
         case 3: self = .full
+        case 115: self = .outcomeEvicted
         case 15: self = .queue(try QueueRefusal(reading: &reader))
         case 16: self = .barrier(try BarrierRefusal(reading: &reader))
         case 10: self = .seat(try SeatRefusal(reading: &reader))

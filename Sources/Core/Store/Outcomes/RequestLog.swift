@@ -203,7 +203,7 @@ extension CoordinationRefusal {
     fileprivate var verdict: Verdict {
         switch self {
         case .leaseNotFound: .notFound
-        case .leaseExists: .conflict
+        case .leaseExists, .outcomeEvicted: .conflict
         case .full: .full
         case .queue(let refusal): refusal.verdict
         case .barrier(let refusal): refusal.verdict

@@ -22,6 +22,12 @@ extension NativeAPI {
             Problem(.invalid, "min_revisions would be \(minimum), more than max_revisions, \(maximum)").with(
                 "errors", .errors([.init(field: "min_revisions", message: "is more than max_revisions")]))
         case .seat: Problem(.internal, "the outcome does not belong to the request")
+        case .outcomeEvicted:
+            Problem(
+                .outcomeUnknown,
+                "this idempotency key was used before, but its outcome was evicted to save memory; "
+                    + "the request was not applied again"
+            ).with("outcome", .text("expired"))
         case .full:
             Problem(.quotaExceeded, "leases, locks, queues and the like have no room for more")
         }

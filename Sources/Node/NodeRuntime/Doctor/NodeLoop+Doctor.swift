@@ -99,7 +99,8 @@ extension NodeLoop {
         let unknown = members.unknown + told.flatMap(\.unknown)
         for (connection, traits) in consultation.askers {
             let shared = diagnosis.shared.filter { sees($0.need, on: connection) }.flatMap(\.findings)
-            let report = Report(of: configuration.name, own + shared, unknown: unknown)
+            var report = Report(of: configuration.name, own + shared, unknown: unknown)
+            report.memory = memoryBreakdown.categories.map { .init($0.name, .integer(Int64($0.bytes))) }
             answer(connection, api.render(report, traits: traits, context: context()))
         }
     }

@@ -46,7 +46,7 @@ extension NodeLoop {
         var figures: [any Judged] = [
             MemoryFigures(
                 used: room.used, warning: room.budget.warning, limit: room.budget.limit,
-                isFull: room.ownMemory != nil),
+                isFull: room.ownMemory != nil, categories: memoryBreakdown.categories),
             disk,
             DescriptorFigures(
                 open: use.descriptors, limit: use.descriptorLimit, connections: server.openConnections,

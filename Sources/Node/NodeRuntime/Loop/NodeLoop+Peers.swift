@@ -127,6 +127,7 @@ extension NodeLoop {
                 request.fieldText("parley-level"),
                 version: request.fieldText("parley-version").flatMap { Self.isVersion($0) ? $0 : nil },
                 of: place)
+            room.planner.record(limit: request.fieldText("parley-memory-limit"), of: envelope.from)
             roster.announce(request.fieldText("parley-peer-url"), for: envelope.from)
             if isNew { greet(envelope.from) }
         }

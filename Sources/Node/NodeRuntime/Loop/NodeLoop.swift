@@ -218,7 +218,8 @@ final class NodeLoop {
         peerConnections = [Set<ConnectionID>](repeating: [], count: roster.peers.count)
         requestIDs = RequestIDs(seed: seed)
         spans = SeededGenerator(seed: Entropy.seed())
-        inboxes = Inboxes(own: configuration.name)
+        inboxes = Inboxes(
+            own: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
         let process = UInt64(clamping: Clock.wallMicroseconds())
         datagrams = Datagrams(
             socket: socket,

@@ -65,7 +65,8 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     limits.bodyLimits = [
         .init(prefix: "/peer/", bytes: 64 << 20),
         .init(prefix: "/kv/", bytes: 2 << 20),
-        .init(prefix: "/kv", bytes: 64 << 20),
+        // An import is in memory several times while it is parsed.
+        .init(prefix: "/kv", bytes: min(64 << 20, memory.limit / 8)),
     ]
     return limits
 }
@@ -116,6 +117,7 @@ private func run(
     var headers = [
         "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
         "\(NodeLoop.versionHeader): \(parleyVersion)",
+        "\(CacheBudgetPlanner.header): \(configuration.memory.limit)",
         "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
     ]
     if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
@@ -140,7 +142,7 @@ private func run(
         named: "checkpoint",
         owning: CheckpointLoop(
             store: store, cluster: roster.cluster, inbox: checkpoints, reports: mailbox,
-            memory: configuration.memory)
+            memory: configuration.memory.forSecondState)
     ) { $0.run() }
     let addresses = try findAddresses(of: roster.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)

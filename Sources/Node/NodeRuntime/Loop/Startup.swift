@@ -31,6 +31,7 @@ func open<D: Disk>(
     // Who is alone founds a cluster by starting.
     settings.newDisk = listed.members.count > 1 || owner != nil ? Entropy.seed() : nil
     settings.replicaLimits.pendingBytes = configuration.memory.share(of: settings.replicaLimits.pendingBytes)
+    settings.replicaLimits.entryCacheBytes = configuration.memory.share(of: Replica.Limits().entryCacheBytes)
     settings.replicaLimits.checkpointLogBytes = configuration.checkpointLogBytes
     settings.replicaLimits.leaderWait = configuration.electionTimeout * 4
     do {

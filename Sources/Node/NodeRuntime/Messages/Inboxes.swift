@@ -129,11 +129,11 @@ struct Showing {
 }
 
 /// The inboxes of this node and of the participants whose home it is, and what these show of themselves. All
-/// of it is kept in memory only, within ``byteLimit``: what finds no room is refused, and its sender told.
+/// of it is kept in memory only, within ``capacity``: what finds no room is refused, and its sender told.
 ///
 /// An object of the node loop's, and of nobody else.
 final class Inboxes {
-    /// What all inboxes and states hold together, in bytes.
+    /// What all inboxes and states hold together at most, in bytes, however much memory there is.
     static let byteLimit = 256 << 20
 
     /// What became of a message that came.
@@ -149,7 +149,8 @@ final class Inboxes {
     private let own: String
     private var inboxes: [String: Inbox] = [:]
     private var states: [String: Showing] = [:]
-    private var byteCount = 0
+    let capacity: Int
+    private(set) var byteCount = 0
     /// The numbers of logged messages that are being taken out, by inbox.
     private var taken: [String: Set<UInt64>] = [:]
     /// A message in an inbox.
@@ -169,7 +170,7 @@ final class Inboxes {
     private(set) var dropped: UInt64 = 0
 
     /// `own` is the name of this node's inbox.
-    init(own: String) { self.own = own }
+    init(own: String, capacity: Int = Inboxes.byteLimit) { (self.own, self.capacity) = (own, capacity) }
 
     /// The names of those that have something here besides the node itself.
     var names: Set<String> { Set(inboxes.keys).union(states.keys).subtracting([own]) }
@@ -221,7 +222,7 @@ final class Inboxes {
     }
 
     private func hasRoom(for note: Note, in name: String) -> Bool {
-        self[name].hasRoom(for: note) && byteCount + Inbox.byteCount(of: note) <= Self.byteLimit
+        self[name].hasRoom(for: note) && byteCount + Inbox.byteCount(of: note) <= capacity
     }
 
     /// The first inbox that has no room for all messages to it, nil if each has.
@@ -236,7 +237,7 @@ final class Inboxes {
     }
 
     /// Whether so many bytes more find room.
-    func hasRoom(for count: Int) -> Bool { byteCount + count <= Self.byteLimit }
+    func hasRoom(for count: Int) -> Bool { byteCount + count <= capacity }
 
     /// Changes an inbox in place.
     func change<Result>(_ name: String, _ body: (inout Inbox) -> Result) -> Result {
@@ -278,8 +279,8 @@ final class Inboxes {
     /// Shows another state. Answers false if there is no room for it; what was shown before gives way.
     func show(_ state: ParticipantState, of name: String) -> Bool {
         let others = byteCount - (states[name]?.byteCount ?? 0)
-        guard others + state.json.count <= Self.byteLimit else { return false }
-        let hasRoom = byteCount + state.json.count <= Self.byteLimit
+        guard others + state.json.count <= capacity else { return false }
+        let hasRoom = byteCount + state.json.count <= capacity
         states[name, default: Showing()].show(state, keepsOthers: hasRoom)
         byteCount = others + (states[name]?.byteCount ?? 0)
         return true

@@ -76,6 +76,7 @@ extension NodeLoop {
         case .metrics(let openMetrics):
             metrics.note(watches, streams, seatLines)
             metrics.note(clockWatch)
+            metrics.note(memoryBreakdown)
             metrics.note(audit, auditFile)
             metrics.note(node.replica.keyspace.coordination)
             metrics.note(datagrams.links, datagrams.events, outbox)

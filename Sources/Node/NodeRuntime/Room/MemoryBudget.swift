@@ -13,10 +13,19 @@ struct MemoryBudget: Sendable, Equatable {
     var warning: Int { min(limit / 5 * 4, full / 10 * 9) }
     /// From here on writes that need room are refused.
     var full: Int { limit - min(max(limit / 8, 40 << 20), limit / 4, 2 << 30) }
+    /// From here on writes that finish work are refused too, if they add to the state.
+    var critical: Int { limit - (limit - full) / 3 }
+
+    /// The budget within which a follower loads a snapshot beside its state. It is well below the limit,
+    /// because the old state is freed only afterwards, and the log catches up at full speed meanwhile.
+    var forSecondState: MemoryBudget { MemoryBudget(limit: limit / 3 * 2) }
 
     /// The bytes of writes that may come before the next look. Each is there several times until it is on all
     /// nodes: as it came, for the log, for the peers, and in the store.
     func room(using used: Int) -> Int { max(0, full - used) / 4 }
+
+    /// The same for writes that finish work.
+    func reserve(using used: Int) -> Int { max(0, critical - used) / 4 }
 
     /// What may wait at a time of something that usually may take so many bytes.
     func share(of usual: Int) -> Int { min(usual, max(limit / 16, 1 << 20)) }

@@ -22,9 +22,12 @@ extension NodeLoop {
             node.noteFullDisks(obstacle?.kind == .disk, at: now, wall: wall)
         }
         room.obstacle = obstacle
-        node.allowWrites(bytes: obstacle == nil ? room.budget.room(using: room.used) : 0, at: now, wall: wall)
+        node.allowWrites(
+            bytes: obstacle == nil ? room.budget.room(using: room.used) : 0, reserve: room.memoryReserve,
+            at: now, wall: wall)
         tellRoom(obstacle)
         if leads, obstacle?.kind == .memory || room.used >= room.budget.warning { giveUpHistory() }
+        if leads { proposeCacheBudget() }
         remark()
     }
 
@@ -48,7 +51,7 @@ extension NodeLoop {
     }
 
     func handOver(_ command: CheckpointCommand) {
-        if case .write = command { room.frozenState = stateBytes }
+        if case .write = command { (room.frozenState, room.usedAtFreeze) = (stateBytes, room.used) }
         if case .receive = command { noteWaitingParts(1) }
         checkpoints.deliver(command)
     }
@@ -71,20 +74,31 @@ extension NodeLoop {
     private func lookAtMemory() {
         room.used = Memory.used()
         let state = stateBytes
-        // What is being written stays in memory until it is on disk.
-        if let frozen = room.frozenState, frozen > 16 << 20, state < frozen / 2, !room.wantsCheckpoint {
+        if isCheckpointTooCostly(state: state), !room.wantsCheckpoint {
             room.wantsCheckpoint = true
             checkpoints.deliver(.giveUp)
         }
         room.highState = max(room.highState, state)
-        let isFreed = room.highState - state > max(8 << 20, room.highState / 8)
+        room.lowOverhead = min(room.lowOverhead, room.used - state)
+        // A state that was replaced by one of the same size shows only as more memory besides the state.
+        let isFreed =
+            room.highState - state > max(8 << 20, room.highState / 8)
+            || room.used - state - room.lowOverhead > room.budget.limit / 8
         if now >= room.nextTrim, isFreed || room.used >= room.budget.full {
             Memory.trim()
             room.used = Memory.used()
-            room.highState = state
+            (room.highState, room.lowOverhead) = (state, room.used - state)
             room.nextTrim = now + .seconds(1)
         }
         room.ownMemory = room.budget.room(using: room.used) < 1 << 20 ? memoryShortage : nil
+    }
+
+    /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state
+    /// was deleted, or if it is overwritten by writes that can't be refused, as on a follower catching up.
+    private func isCheckpointTooCostly(state: Int) -> Bool {
+        guard let frozen = room.frozenState, frozen > 16 << 20 else { return false }
+        let hasGrown = room.used - room.usedAtFreeze > (room.budget.limit - room.budget.full) / 4
+        return state < frozen / 2 || room.used >= room.budget.critical && hasGrown
     }
 
     /// Before writes are refused, the older half of the history goes; then half of what is left.
@@ -97,6 +111,25 @@ extension NodeLoop {
         submit(
             .compact(revision), token: requests.insert(.unattended), id: requestIDs.next(at: wall),
             deadline: now + .seconds(1), on: nil)
+    }
+
+    private func proposeCacheBudget() {
+        let proposal = room.planner.proposal(
+            for: node.replica.keyspace, peers: roster.peers.map(\.id),
+            isMemoryFull: room.obstacle?.kind == .memory, at: now)
+        guard let proposal else { return }
+        submit(
+            .act(SetCacheBudget { $0.budget = proposal }), token: requests.insert(.unattended),
+            id: requestIDs.next(at: wall), deadline: now + .seconds(1), on: nil)
+    }
+
+    /// What the memory in use at the last look is used for.
+    var memoryBreakdown: MemoryBreakdown {
+        var counted = node.replica.memoryUsage
+        counted[.inboxes] = inboxes.byteCount
+        return MemoryBreakdown(
+            counted: counted, used: room.used, caches: node.replica.keyspace.coordination.budget,
+            entryCache: node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity)
     }
 
     var checkpointStore: CheckpointStore<PosixDisk> {

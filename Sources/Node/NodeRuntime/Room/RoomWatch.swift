@@ -27,6 +27,12 @@ struct RoomWatch {
     /// The most that the state has taken since memory was given back last.
     var highState = 0
     var nextTrim = Instant.zero
+    /// The least memory that was in use besides the state since memory was given back last.
+    var lowOverhead = 0
+    /// The memory in use when the checkpoint that is being written began.
+    var usedAtFreeze = 0
+    /// Derives the budget of the replicated caches.
+    var planner: CacheBudgetPlanner
     /// The size of the state of which a checkpoint is being written; nil if none is.
     var frozenState: Int?
     /// Another checkpoint is to follow the one that is given up.
@@ -48,6 +54,7 @@ struct RoomWatch {
 
     init(budget: MemoryBudget, folder: String) {
         self.budget = budget
+        planner = CacheBudgetPlanner(ownLimit: budget.limit)
         reserve = DiskReserve(in: folder)
     }
 
@@ -59,6 +66,13 @@ struct RoomWatch {
 
     mutating func forget(at now: Instant) {
         if !heard.isEmpty { heard = heard.filter { $0.value.until > now } }
+    }
+
+    /// The bytes of writes that finish work for which this node, and each that is short, still has memory.
+    var memoryReserve: Int {
+        heard.values.map(\.shortage).filter { $0.kind == .memory && $0.bound > 0 && $0.present >= 0 }
+            .map { MemoryBudget(limit: $0.bound).reserve(using: $0.present) }
+            .reduce(budget.reserve(using: used), min)
     }
 
     /// Finds out why no node of the cluster should take what needs room, if there is a reason.

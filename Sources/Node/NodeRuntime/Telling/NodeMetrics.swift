@@ -41,6 +41,7 @@ struct NodeMetrics {
     private let clock: ClockMetrics
     private let ladder: LinkMetrics
     private let state: StateMetrics
+    private let memory: MemoryMetrics
     private let faults: FaultMetrics
     private let backups: BackupMetrics
     private var lastLeader: NodeID?
@@ -112,6 +113,7 @@ struct NodeMetrics {
         clock = ClockMetrics(&metrics)
         ladder = LinkMetrics(&metrics)
         state = StateMetrics(&metrics)
+        memory = MemoryMetrics(&metrics)
         status = StatusMetrics(&metrics)
         faults = FaultMetrics(&metrics)
         backups = BackupMetrics(&metrics)
@@ -138,6 +140,9 @@ struct NodeMetrics {
 
     /// Notes how much there is of what is agreed upon, and what the process takes.
     mutating func note(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
+
+    /// Notes what memory is used for.
+    mutating func note(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
 
     /// Notes how the watches stand.
     mutating func note(_ table: WatchTable, _ streams: Streams, _ seats: SeatLines) {

@@ -230,6 +230,9 @@ struct JobCounts: Coded, Equatable, Sendable {
     /// The timer after which more are forgotten; zero if none runs.
     var dropTimer: UInt64 = 0
 
+    /// About the memory that finished jobs use: each has two rows besides those of its parts.
+    var finishedMemory: Int { Int(finishedBytes) + Int(finished) * 2 * (RowFootprint.rowOverhead + 48) }
+
     init() {}
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {

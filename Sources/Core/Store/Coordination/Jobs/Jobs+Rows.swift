@@ -264,6 +264,9 @@ extension Coordination {
         job.backupTimer = 0
         job.standing = standing
         job.finishedAt = time
+        if budget.isSet, case .failed(let failure) = standing {
+            job.byteCount += UInt64(failure.reason.count)
+        }
         set(job)
         var counts = jobCounts
         counts.running -= 1
@@ -285,7 +288,7 @@ extension Coordination {
 
     /// Forgets finished jobs that are too many, too long or too old, a bounded number of rows at once: first
     /// the job itself, then what belongs to it.
-    private mutating func forgetJobs() {
+    mutating func forgetJobs() {
         var left = Limits.sweepCount
         while left > 0 {
             guard let oldest = first(RowKey(.finishedJob)) else { return stopJobTicks() }
@@ -296,6 +299,7 @@ extension Coordination {
                 guard
                     counts.finished > Limits.finishedJobs
                         || counts.finishedBytes > UInt64(Limits.finishedJobBytes)
+                        || counts.finished > 1 && counts.finishedMemory > budget.finishedJobs
                         || finished.tick + Limits.finishedJobTicks < counts.tick
                 else { return }
                 remove(.job(id))

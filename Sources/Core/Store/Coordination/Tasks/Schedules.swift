@@ -182,7 +182,8 @@ extension Keyspace {
         guard let next = schedule.plan.times.next(after: time) else { return coordination.remove(due) }
         schedule.next = next
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
-        if !(isBusy && schedule.plan.skipsOverlap),
+        // No node admits these tasks, so the state itself has to know that memory is full.
+        if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
             case .coordinated(.task(.added(let id, _, _))) = add(schedule.plan.task)
         {
             schedule.last = Schedule.Added(task: id, time: lastTime)

@@ -25,8 +25,13 @@ extension Coordination {
     /// A task was finished, and is to be forgotten some day.
     mutating func noteEnd(of task: TaskRecord) {
         leaveLane(of: task)
-        let bytes = TaskParts.all.reduce(0) { sum, part in
+        var bytes = TaskParts.all.reduce(0) { sum, part in
             sum + (task.parts.contains(part) ? self.bytes(.part(part, of: task.id))?.count ?? 0 : 0)
+        }
+        if budget.isSet {
+            // Labels, dependencies and the dedupe id can outweigh the result.
+            bytes += self.bytes(.task(task.id))?.count ?? 0
+            bytes += task.dedupe.map { $0.utf8.count + RowFootprint.rowOverhead } ?? 0
         }
         taskCounts.finishedBytes += UInt64(bytes)
         if taskCounts.tickTimer == 0 { taskCounts.tickTimer = armTick() }
@@ -72,9 +77,16 @@ extension Coordination {
             .task(.tick), milliseconds: Limits.finishedTaskMilliseconds / Int64(Limits.finishedTaskTicks))
     }
 
+    /// About the memory that finished tasks use: each has three rows.
+    var finishedTaskBytes: Int {
+        Int(taskCounts.finishedBytes) + taskCounts.finished * 3 * (RowFootprint.rowOverhead + 16)
+    }
+
+    /// The budget spares the newest task, whose result a client may be about to read.
     private var areTooManyFinished: Bool {
         taskCounts.finished > Limits.finishedTasks
             || taskCounts.finishedBytes > UInt64(Limits.finishedTaskBytes)
+            || taskCounts.finished > 1 && finishedTaskBytes > budget.finishedTasks
     }
 
     /// Forgets finished tasks that are too many, too long or too old, a bounded number at once.

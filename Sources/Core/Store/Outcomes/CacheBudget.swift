@@ -1,0 +1,91 @@
+package import Primitives
+
+/// How much memory the replicated caches may use: idempotency records, finished tasks and finished jobs.
+///
+/// Replicas must evict the same records at the same log index, so no replica uses its own memory limit. The
+/// leader derives this budget from the smallest limit among the members and commits it. Until then only the
+/// fixed bounds in ``Limits`` apply. Sizes are bytes and include the overhead of rows.
+package struct CacheBudget: Fielded, Equatable {
+    /// The limit that the budget was derived from; zero if no budget was committed.
+    package var memoryLimit = 0
+    /// Whether a member is out of memory: the caches don't grow, and schedules add no tasks.
+    package var isMemoryFull = false
+    package var idempotencyRecords = Int.max, finishedTasks = Int.max, finishedJobs = Int.max
+    /// For the hashes that remain of evicted idempotency records.
+    package var evictedKeys = 0
+
+    package init() {}
+
+    /// The budget for nodes with this memory limit.
+    package init(memoryLimit: Int) {
+        self.memoryLimit = memoryLimit
+        idempotencyRecords = memoryLimit / 8
+        finishedTasks = memoryLimit / 16
+        finishedJobs = memoryLimit / 16
+        evictedKeys = min(memoryLimit / 32, EvictedKeys.maxBytes)
+    }
+
+    package var isSet: Bool { memoryLimit > 0 }
+
+    /// The budget while memory is full. A cache keeps what it holds, and grows to a quarter of its usual size
+    /// at most, so that work can be finished within the memory that a node keeps free.
+    package func frozen(at usage: MemoryUsage) -> CacheBudget {
+        func size(_ usual: Int, _ category: MemoryCategory) -> Int {
+            min(usual, max(usage[category], usual / 4))
+        }
+        var budget = self
+        budget.isMemoryFull = true
+        budget.idempotencyRecords = size(idempotencyRecords, .idempotencyRecords)
+        budget.finishedTasks = size(finishedTasks, .finishedTasks)
+        budget.finishedJobs = size(finishedJobs, .finishedJobs)
+        return budget
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("memory_limit", &memoryLimit)
+        try f("memory_full", &isMemoryFull)
+        try f("idempotency_records", &idempotencyRecords)
+        try f("finished_tasks", &finishedTasks)
+        try f("finished_jobs", &finishedJobs)
+        try f("evicted_keys", &evictedKeys)
+    }
+}
+
+extension CacheBudget: ActionResult {
+    package static let code = ActionCode(115)
+}
+
+/// Sets the budget and begins to evict what exceeds it.
+///
+/// Finished tasks and jobs go on by timers. For idempotency records the leader repeats the action while
+/// ``Coordination/hasExcessOutcomes``.
+package struct SetCacheBudget: Action {
+    package static let code = ActionCode(115, 1), leastLevel = FormatLevel.cacheBudget
+    package var budget = CacheBudget()
+    package init() {}
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try budget.fields(&f)
+        try f.check(budget.isSet, "memory_limit", "must be positive")
+    }
+
+    /// No route leads here: only the leader proposes it.
+    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { nil }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> CacheBudget {
+        state.coordination.adopt(budget)
+        return budget
+    }
+}
+
+extension Coordination {
+    fileprivate mutating func adopt(_ new: CacheBudget) {
+        let hasFewerKeys = new.evictedKeys < budget.evictedKeys
+        budget = new
+        set(RowKey(.cacheBudget), new)
+        if hasFewerKeys { shrinkEvictedKeys() }
+        evictOutcomes(steps: 4 * Limits.sweepCount)
+        if taskCounts.finished > 0 { forgetTasks() }
+        if jobCounts.finished > 0 { forgetJobs() }
+    }
+}

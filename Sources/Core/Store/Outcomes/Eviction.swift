@@ -1,0 +1,81 @@
+import Primitives
+
+// Idempotency records leave in two ways: they expire after a day, or are evicted earlier to stay within the
+// budget. An evicted record leaves its hash behind (see `EvictedKeys`).
+
+extension Coordination {
+    /// A record with more bytes is large. Large records are evicted first while they use more than half of
+    /// the budget, so that a few claims with big payloads don't displace thousands of small records.
+    static let largeOutcomeBytes = 4_096
+
+    /// Whether idempotency records exceed the budget. The newest one always stays.
+    package var hasExcessOutcomes: Bool {
+        outcomes.count > 1 && footprint[.idempotencyRecords] > budget.idempotencyRecords
+    }
+
+    /// Removes at most `steps` records that have expired or exceed a bound.
+    mutating func evictOutcomes(steps: Int) {
+        for _ in 0..<steps {
+            guard outcomes.count > 0 else { return }
+            if outcomes.oldest <= outcomes.forgetUpTo {
+                removeOutcome(outcomes.oldest)
+            } else if hasExcessOutcomes, outcomes.largeCount > 1,
+                outcomes.largeBytes > budget.idempotencyRecords / 2,
+                let large = first(RowKey(.largeOutcome))?.key
+            {
+                evictOutcome(large.lastNumber)
+            } else if hasExcessOutcomes || outcomes.count > Limits.outcomeCount
+                || outcomes.bytes > Limits.outcomeBytes
+            {
+                if !requeueIfWaiting(outcomes.oldest) { evictOutcome(outcomes.oldest) }
+            } else {
+                return
+            }
+        }
+    }
+
+    /// Lists the record with this number among the large ones, if it is one.
+    mutating func recordSize(_ size: Int, ofOutcome number: UInt64) {
+        guard size > Self.largeOutcomeBytes else { return }
+        set(RowKey(.largeOutcome, number), size)
+        outcomes.largeCount += 1
+        outcomes.largeBytes += size
+    }
+
+    private mutating func evictOutcome(_ number: UInt64) {
+        if let row = removeOutcome(number) { recordEviction(of: row, number: number) }
+    }
+
+    /// Returns the key of the row that was removed.
+    @discardableResult private mutating func removeOutcome(_ number: UInt64) -> RowKey? {
+        guard let row = dequeueOutcome(number) else { return nil }
+        forgetOutcome(row)
+        return row
+    }
+
+    private mutating func dequeueOutcome(_ number: UInt64) -> RowKey? {
+        let age = RowKey(.outcomeAge, number)
+        guard let row = bytes(age) else { return nil }
+        remove(age)
+        if outcomes.largeCount > 0, let size = value(RowKey(.largeOutcome, number), as: Int.self) {
+            remove(RowKey(.largeOutcome, number))
+            outcomes.largeCount -= 1
+            outcomes.largeBytes -= size
+        }
+        outcomes.count -= 1
+        outcomes.oldest = first(RowKey(.outcomeAge))?.key.lastNumber ?? 0
+        return RowKey(bytes: row)
+    }
+
+    /// A client that waits for a lock needs its record to resume the wait, so such a record moves to the end
+    /// of the queue, unless most records are of that kind.
+    private mutating func requeueIfWaiting(_ number: UInt64) -> Bool {
+        guard budget.isSet, outcomes.waiting > 0, outcomes.waiting * 2 <= outcomes.count,
+            let row = bytes(RowKey(.outcomeAge, number)).map({ RowKey(bytes: $0) }), row.kind == .outcome,
+            value(row, as: OnceRow.self)?.outcome?.isWaiting == true
+        else { return false }
+        _ = dequeueOutcome(number)
+        remember(row)
+        return true
+    }
+}

@@ -1,0 +1,92 @@
+import Primitives
+
+/// What a node uses memory for. The raw values appear in metrics and findings.
+package enum MemoryCategory: String, CaseIterable, Sendable {
+    case keys, history, tasks, jobs, queues
+    case finishedTasks = "finished_tasks"
+    case finishedJobs = "finished_jobs"
+    case loggedMessages = "logged_messages"
+    case idempotencyRecords = "idempotency_records"
+    case evictedKeys = "evicted_idempotency_keys"
+    case requestOutcomes = "request_outcomes"
+    /// Leases, locks, barriers, groups, timers, users and all other rows.
+    case coordination
+    // The rest is not replicated.
+    case entryCache = "entry_cache"
+    case pendingWrites = "pending_writes"
+    case inboxes
+    /// Connections, buffers, the runtime, and freed memory that the allocator still holds.
+    case other
+}
+
+/// Estimated bytes by category.
+package struct MemoryUsage: Sendable, Equatable {
+    private var bytes: [MemoryCategory: Int] = [:]
+
+    package init() {}
+
+    package subscript(category: MemoryCategory) -> Int {
+        get { bytes[category] ?? 0 }
+        set { bytes[category] = newValue }
+    }
+
+    package var total: Int { bytes.values.reduce(0, +) }
+}
+
+/// The memory of coordination rows, by group. It is a function of the rows alone, so eviction may use it.
+struct RowFootprint: Sendable, Equatable {
+    enum Group: Int, CaseIterable {
+        case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, other
+    }
+
+    /// What a row costs besides its key and value: record header, allocator, slot in the map. Eviction
+    /// depends on this number, so changing it needs a new format level.
+    static let rowOverhead = 96
+
+    private var bytes = [Int](repeating: 0, count: Group.allCases.count)
+
+    subscript(group: Group) -> Int { bytes[group.rawValue] }
+
+    mutating func add(_ row: Record) { bytes[Self.group(of: row).rawValue] += Self.cost(of: row) }
+
+    mutating func remove(_ row: Record) { bytes[Self.group(of: row).rawValue] -= Self.cost(of: row) }
+
+    private static func cost(of row: Record) -> Int { row.keyCount + row.valueCount + rowOverhead }
+
+    private static func group(of row: Record) -> Group {
+        guard let byte = unsafe row.key.first, let kind = RowKind(rawValue: byte) else { return .other }
+        switch kind {
+        case .outcome, .cancelled, .outcomeAge, .waitingOutcome, .largeOutcome: return .idempotencyRecords
+        case .evictedKeys: return .evictedKeys
+        case .task, .taskPart, .taskLane, .readyTask, .taskDependent, .taskDedupe, .finishedTask, .worker,
+            .workerClaim, .schedule, .dueSchedule:
+            return .tasks
+        case .job, .jobPart, .partPayload, .returnedPart, .soleClaim, .finishedJob: return .jobs
+        case .queue, .queueBatch, .message, .messageBody, .readyMessage, .messageID, .dedupeOrder, .handout:
+            return .queues
+        case .loggedMessage, .loggedInbox: return .loggedMessages
+        default: return .other
+        }
+    }
+}
+
+extension Keyspace {
+    /// The memory that the replicated state uses. Takes constant time.
+    package var memoryUsage: MemoryUsage {
+        let rows = coordination.footprint
+        var usage = MemoryUsage()
+        usage[.keys] = logicalBytes + count * Record.overhead
+        usage[.history] = historyBytes + changeCount * MemoryLayout<Event>.stride
+        usage[.finishedTasks] = min(coordination.finishedTaskBytes, rows[.tasks])
+        usage[.tasks] = rows[.tasks] - usage[.finishedTasks]
+        usage[.finishedJobs] = min(coordination.jobCounts.finishedMemory, rows[.jobs])
+        usage[.jobs] = rows[.jobs] - usage[.finishedJobs]
+        usage[.queues] = rows[.queues]
+        usage[.loggedMessages] = rows[.loggedMessages]
+        usage[.idempotencyRecords] = rows[.idempotencyRecords]
+        usage[.evictedKeys] = rows[.evictedKeys]
+        usage[.requestOutcomes] = requests.count * MemoryLayout<RequestRecord>.stride
+        usage[.coordination] = rows[.other]
+        return usage
+    }
+}

@@ -1,0 +1,39 @@
+import Primitives
+import Store
+
+/// Decides which budget the leader proposes for the replicated caches: that of the smallest memory limit
+/// among the members, since each of them holds the whole state.
+struct CacheBudgetPlanner {
+    /// The header in which a node sends its memory limit to its peers, in bytes.
+    static let header = "Parley-Memory-Limit"
+    /// The time between two proposals, in which the first is usually applied.
+    static let interval = Instant.Span.milliseconds(200)
+
+    private let ownLimit: Int
+    private var peerLimits: [NodeID: Int] = [:]
+    private var nextProposal = Instant.zero
+
+    init(ownLimit: Int) { self.ownLimit = ownLimit }
+
+    /// Records the value of a peer's ``header``; nil if it sent none.
+    mutating func record(limit text: String?, of peer: NodeID) {
+        peerLimits[peer] = text.flatMap { Int($0) }.flatMap { $0 > 0 ? $0 : nil }
+    }
+
+    /// Returns the budget to propose now, or nil if the state needs none.
+    mutating func proposal(
+        for state: borrowing Keyspace, peers: [NodeID], isMemoryFull: Bool, at now: Instant
+    ) -> CacheBudget? {
+        guard now >= nextProposal, state.agreedLevel >= .cacheBudget else { return nil }
+        let current = state.coordination.budget
+        // A member that this process has not heard from may be the reason for the current budget.
+        let assumed = current.isSet ? current.memoryLimit : .max
+        let limit = peers.map { peerLimits[$0] ?? assumed }.reduce(ownLimit, min)
+        let isChanged = limit != current.memoryLimit || isMemoryFull != current.isMemoryFull
+        guard isChanged || state.coordination.hasExcessOutcomes else { return nil }
+        nextProposal = now + Self.interval
+        guard isChanged else { return current }
+        let budget = CacheBudget(memoryLimit: limit)
+        return isMemoryFull ? budget.frozen(at: state.memoryUsage) : budget
+    }
+}

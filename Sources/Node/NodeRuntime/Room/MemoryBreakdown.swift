@@ -1,0 +1,45 @@
+import Store
+import Telemetry
+
+/// What a node's memory is used for, and the budgets of the categories that have one.
+struct MemoryBreakdown {
+    let usage: MemoryUsage
+    let budgets: [(category: MemoryCategory, bytes: Int)]
+
+    /// What `counted` does not explain of the `used` bytes becomes the category `other`.
+    init(counted: MemoryUsage, used: Int, caches: CacheBudget, entryCache: Int, inboxes: Int) {
+        var usage = counted
+        usage[.other] = max(0, used - counted.total)
+        self.usage = usage
+        budgets = [
+            (.idempotencyRecords, min(caches.idempotencyRecords, Limits.outcomeBytes)),
+            (.evictedKeys, caches.evictedKeys),
+            (.finishedTasks, min(caches.finishedTasks, Limits.finishedTaskBytes)),
+            (.finishedJobs, min(caches.finishedJobs, Limits.finishedJobBytes)),
+            (.entryCache, entryCache), (.inboxes, inboxes),
+        ]
+    }
+
+    var categories: [(name: String, bytes: Int)] { MemoryCategory.allCases.map { ($0.rawValue, usage[$0]) } }
+}
+
+/// The metrics of a ``MemoryBreakdown``.
+struct MemoryMetrics {
+    private let usage, budgets: Metrics.Family
+
+    init(_ metrics: inout Metrics) {
+        usage = metrics.family(
+            "parley_memory_category_bytes", .gauge, help: "Estimated memory in use, by category.",
+            labels: ["category"])
+        budgets = metrics.family(
+            "parley_memory_budget_bytes", .gauge, help: "Memory that a bounded category may use.",
+            labels: ["category"])
+    }
+
+    func set(_ breakdown: MemoryBreakdown, in metrics: inout Metrics) {
+        for (name, bytes) in breakdown.categories { metrics.set(metrics.gauge(in: usage, [name]), to: bytes) }
+        for (category, bytes) in breakdown.budgets {
+            metrics.set(metrics.gauge(in: budgets, [category.rawValue]), to: bytes)
+        }
+    }
+}

@@ -1,0 +1,60 @@
+import Primitives
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+@Suite struct CacheBudgetPlannerTests {
+    private struct Leader {
+        var planner = CacheBudgetPlanner(ownLimit: 512 << 20)
+        var state = Keyspace()
+        var now = Instant.zero
+
+        mutating func apply(_ operation: Store.Operation) {
+            let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)
+            _ = state.apply(command, index: state.appliedIndex.next, term: Term(1))
+        }
+
+        /// Applies what the planner proposes, and returns its memory limit in MiB.
+        mutating func look(peers: [NodeID] = [NodeID(2), NodeID(3)], isFull: Bool = false) -> Int? {
+            now = now + CacheBudgetPlanner.interval
+            guard let budget = planner.proposal(for: state, peers: peers, isMemoryFull: isFull, at: now)
+            else { return nil }
+            apply(.act(SetCacheBudget { $0.budget = budget }))
+            return budget.memoryLimit >> 20
+        }
+    }
+
+    @Test func `the smallest limit counts, once the level is agreed`() {
+        var leader = Leader()
+        leader.planner.record(limit: "\(128 << 20)", of: NodeID(2))
+        leader.planner.record(limit: "-5", of: NodeID(3))
+        #expect(leader.look() == nil)
+        leader.apply(.coordinate(.agree(.cacheBudget)))
+        #expect(leader.look() == 128)
+        #expect(leader.look() == nil)
+        #expect(leader.look(isFull: true) == 128 && leader.state.coordination.budget.isMemoryFull)
+        #expect(leader.look(isFull: true) == nil)
+        #expect(
+            leader.look() == 128 && leader.state.coordination.budget == CacheBudget(memoryLimit: 128 << 20))
+    }
+
+    @Test func `a new leader raises the budget only when it has heard from every member`() {
+        var leader = Leader()
+        leader.apply(.coordinate(.agree(.cacheBudget)))
+        leader.apply(.act(SetCacheBudget { $0.budget = CacheBudget(memoryLimit: 128 << 20) }))
+        leader.planner.record(limit: "\(256 << 20)", of: NodeID(2))
+        #expect(leader.look() == nil)
+        #expect(leader.look(peers: [NodeID(2)]) == 256)
+        #expect(leader.look(peers: []) == 512)
+    }
+
+    @Test func `the reserve is that of the member with the least`() {
+        var watch = RoomWatch(budget: MemoryBudget(limit: 1 << 30), folder: "")
+        #expect(watch.memoryReserve > 200 << 20)
+        watch.hear(Array("short=memory,n2,\(100 << 20),\(128 << 20)".utf8), from: NodeID(2), at: .zero)
+        #expect((1 << 20..<8 << 20).contains(watch.memoryReserve))
+        watch.hear(Array("short=memory,n3,\(120 << 20),\(128 << 20)".utf8), from: NodeID(3), at: .zero)
+        #expect(watch.memoryReserve == 0)
+    }
+}
