@@ -167,6 +167,34 @@ import Testing
         #expect(immediate(.get, "/kv?sort=value", fields)?.code == "bad_request")
     }
 
+    @Test(arguments: [
+        "/kv?limit=50", "/kv?order=desc", "/kv?sort=value", "/kv?delimiter=/", "/kv/a?history",
+        "/diff?from=1",
+    ])
+    func `end early at the byte limit, and the next pages have the rest`(_ target: String) throws {
+        var fixture = Fixture()
+        for key in ["a", "a", "a", "b/1", "c", "d/1", "e"] { fixture.put(key, key + "-value") }
+        var small = settings
+        small.limits.pageBytes = 1
+        func pages(_ api: NativeAPI) -> [JSONValue] {
+            var (pages, cursor): ([JSONValue], String?) = ([], "")
+            while let query = cursor, pages.count < 20,
+                case .read(let plan) = api.plan(for: request(.get, target + query)),
+                case .answer(let response) = api.render(
+                    read: plan, keyspace: fixture.keyspace, context: fixture.context)
+            {
+                pages.append(response.json)
+                cursor = response.json["next"]?.string.map { "&cursor=" + $0 }
+            }
+            return pages
+        }
+        let (whole, parts) = (pages(api), pages(NativeAPI(settings: small)))
+        #expect(whole.count == 1 && parts.count >= 3)
+        for name in ["items", "common_prefixes"] {
+            #expect(parts.flatMap { $0[name]?.elements ?? [] } == whole.first?[name]?.elements ?? [])
+        }
+    }
+
     @Test func `in another order than the keys' are bounded`() throws {
         var small = settings
         small.limits.sortedCount = 3

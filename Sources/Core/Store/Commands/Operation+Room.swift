@@ -67,6 +67,9 @@ extension Operation {
     /// About the bytes that the operation adds to the state.
     package var storedBytes: Int {
         switch self {
+        case .coordinate(.participant(.send(let letter))):
+            // Each recipient gets a copy.
+            return letter.to.count * (letter.body.count + letter.context.count + 4 * RowFootprint.rowOverhead)
         case .coordinate(let command):
             var writer = ByteWriter()
             command.encode(into: &writer)

@@ -88,8 +88,11 @@ extension NativeAPI {
         _ page: DifferencePage, _ query: DifferenceQuery, _ from: (revision: Revision, time: WallTime?),
         _ to: (revision: Revision, time: WallTime?), traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
+        let items = page.items.prefix(bytes: settings.limits.pageBytes) { item in
+            [item.old, item.new].reduce(0) { $0 + ($1?.responseBytes(withValue: query.withValues) ?? 0) }
+        }
         var next: String?
-        if page.more, let last = page.items.last {
+        if page.more || items.count < page.items.count, let last = items.last {
             next = CursorPosition(
                 revision: to.revision, place: .difference(from: from.revision, after: last.key)
             ).token(for: DifferenceQuery.fingerprint(query.range, withValues: query.withValues))
@@ -101,10 +104,10 @@ extension NativeAPI {
             json.field("to", to.revision.rawValue)
             if let time = to.time { json.field("to_time", time.rfc3339) }
             json.field("revision", to.revision.rawValue)
-            json.field("count", page.items.count)
+            json.field("count", items.count)
             json.name("items")
             json.beginArray()
-            for item in page.items { write(item, withValues: query.withValues, to: &json) }
+            for item in items { write(item, withValues: query.withValues, to: &json) }
             json.endArray()
             if let next { json.field("next", next) }
             json.endObject()

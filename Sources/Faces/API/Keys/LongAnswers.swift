@@ -3,13 +3,30 @@
 import Primitives
 import Store
 
+extension Array {
+    /// The first elements whose sizes fit into `bytes` together, but at least one.
+    func prefix(bytes: Int, size: (Element) -> Int) -> [Element] {
+        var total = 0
+        let end = firstIndex {
+            total += size($0)
+            return total > bytes
+        }
+        return end.map { Array(self[..<Swift.max($0, 1)]) } ?? self
+    }
+}
+
+extension Row {
+    /// About the bytes of the row in a response.
+    func responseBytes(withValue: Bool = true) -> Int { 100 + keyCount + (withValue ? valueCount : 0) }
+}
+
 extension NativeAPI {
     /// Whether a part of a list is to be made elsewhere. `rows` are what it shows.
     func takesLong(_ rows: some Sequence<Row>, withValues: Bool = true, _ context: AnswerContext) -> Bool {
         guard !context.mayTakeLong, !isPlanted(.listsInOneTurn) else { return false }
         var bytes = 0
         for row in rows {
-            bytes += 100 + row.keyCount + (withValues ? row.valueCount : 0)
+            bytes += row.responseBytes(withValue: withValues)
             if bytes > settings.limits.promptBytes { return true }
         }
         return false

@@ -187,9 +187,10 @@ extension NativeAPI {
         }
         let page = keyspace.history(
             of: query.key, after: query.after ?? .zero, upTo: end, limit: query.limit)
-        if takesLong(page.changes.lazy.map(\.row), context) { return .long }
+        let changes = page.changes.prefix(bytes: settings.limits.pageBytes) { $0.row.responseBytes() }
+        if takesLong(changes.lazy.map(\.row), context) { return .long }
         var next: String?
-        if page.more, let last = page.changes.last {
+        if page.more || changes.count < page.changes.count, let last = changes.last {
             next = CursorPosition(revision: query.last ?? .zero, place: .history(last.revision))
                 .token(for: fnv1a(query.key))
         }
@@ -199,7 +200,7 @@ extension NativeAPI {
             json.field("revision", end.rawValue)
             json.name("items")
             json.beginArray()
-            for change in page.changes { write(change, to: &json) }
+            for change in changes { write(change, to: &json) }
             json.endArray()
             if let next { json.field("next", next) }
             json.endObject()

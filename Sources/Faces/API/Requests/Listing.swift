@@ -19,6 +19,22 @@ struct Listing {
         } else {
             try sort(query, limit: limit, most: limits.sortedCount, keyspace: keyspace)
         }
+        truncate(to: limits.pageBytes, query)
+    }
+
+    /// Leaves the rows beyond so many bytes to the next page.
+    private mutating func truncate(to bytes: Int, _ query: RangeQuery) {
+        let kept = rows.prefix(bytes: bytes) { $0.responseBytes(withValue: query.content == .items) }
+        guard kept.count < rows.count, let last = kept.last?.key else { return }
+        rows = kept
+        if query.delimiter != nil || query.sort == .key {
+            commonPrefixes.removeAll { last.lexicographicallyPrecedes($0) }
+            next = .key(last)
+        } else if case .offset(let start)? = query.position?.place {
+            next = .offset(start + kept.count)
+        } else {
+            next = .offset(kept.count)
+        }
     }
 
     private mutating func fold(

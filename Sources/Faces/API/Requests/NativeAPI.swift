@@ -63,6 +63,8 @@ public struct NativeAPI: Sendable {
         public var pageCount = 100
         /// The most entries of a page.
         public var maximumPageCount = 10_000
+        /// A page ends early when its keys and values reach so many bytes, because it is built in memory.
+        public var pageBytes = Int.max
         /// The most keys that a list may be sorted over in another order than that of the keys.
         public var sortedCount = 100_000
         /// Lists that show more bytes are made where nobody has to wait for it.

@@ -186,6 +186,7 @@ final class NodeLoop {
             clusterName: configuration.clusterName, version: parleyVersion)
         settings.corsOrigins = configuration.corsOrigins
         settings.allowedHosts = configuration.allowHosts
+        settings.limits.pageBytes = configuration.memory.share(of: .max)
         settings.memberNames = roster.members.map(\.name)
         settings.algorithms =
             [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]

@@ -22,9 +22,8 @@ extension NodeLoop {
             node.noteFullDisks(obstacle?.kind == .disk, at: now, wall: wall)
         }
         room.obstacle = obstacle
-        node.allowWrites(
-            bytes: obstacle == nil ? room.budget.room(using: room.used) : 0, reserve: room.memoryReserve,
-            at: now, wall: wall)
+        let bytes = obstacle == nil ? min(room.ownRoom(state: stateBytes), sharedRoom) : 0
+        node.allowWrites(bytes: bytes, reserve: room.memoryReserve, at: now, wall: wall)
         tellRoom(obstacle)
         if leads, obstacle?.kind == .memory || room.used >= room.budget.warning { giveUpHistory() }
         if leads { proposeCacheBudget() }
@@ -37,6 +36,9 @@ extension NodeLoop {
     var refusalForRoom: (code: ProblemCode, detail: String?) {
         let hasMemory = room.budget.room(using: room.used) > 64 << 20
         guard let shortage = room.obstacle ?? room.ownDisk ?? (hasMemory ? nil : memoryShortage) else {
+            if sharedRoom <= 64 << 20 {
+                return (.memoryFull, "writes come faster than the node with the least memory can take them")
+            }
             return (.storageFull, "the leader has too little free on its disk")
         }
         return (shortage.problem, shortage.words)
@@ -48,6 +50,11 @@ extension NodeLoop {
     private var stateBytes: Int {
         let keyspace = node.replica.keyspace
         return keyspace.logicalBytes + keyspace.historyBytes + keyspace.coordination.byteCount
+    }
+
+    private var sharedRoom: Int {
+        room.sharedRoom(
+            state: stateBytes, smallestLimit: node.replica.keyspace.coordination.budget.memoryLimit)
     }
 
     func handOver(_ command: CheckpointCommand) {
@@ -79,6 +86,7 @@ extension NodeLoop {
             checkpoints.deliver(.giveUp)
         }
         room.highState = max(room.highState, state)
+        room.peakState = max(room.peakState, state)
         room.lowOverhead = min(room.lowOverhead, room.used - state)
         // A state that was replaced by one of the same size shows only as more memory besides the state.
         let isFreed =
@@ -90,7 +98,7 @@ extension NodeLoop {
             (room.highState, room.lowOverhead) = (state, room.used - state)
             room.nextTrim = now + .seconds(1)
         }
-        room.ownMemory = room.budget.room(using: room.used) < 1 << 20 ? memoryShortage : nil
+        room.ownMemory = room.ownRoom(state: state) < 1 << 20 ? memoryShortage : nil
     }
 
     /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state

@@ -31,6 +31,8 @@ struct RoomWatch {
     var lowOverhead = 0
     /// The memory in use when the checkpoint that is being written began.
     var usedAtFreeze = 0
+    /// The most that the state has ever taken.
+    var peakState = 0
     /// Derives the budget of the replicated caches.
     var planner: CacheBudgetPlanner
     /// The size of the state of which a checkpoint is being written; nil if none is.
@@ -66,6 +68,22 @@ struct RoomWatch {
 
     mutating func forget(at now: Instant) {
         if !heard.isEmpty { heard = heard.filter { $0.value.until > now } }
+    }
+
+    /// The bytes of writes that this node has memory for until the next look.
+    ///
+    /// Deleting scattered keys leaves holes that the kernel does not get back but that new writes fill. So a
+    /// state that has shrunk may grow again, for as long as the memory in use rises only a little.
+    func ownRoom(state: Int) -> Int {
+        let holes = frozenState == nil ? max(0, peakState - state) : 0
+        return budget.room(using: used - min(holes, (budget.critical - budget.full) / 2))
+    }
+
+    /// The bytes of writes that the member with the smallest limit can take until the next look. That member
+    /// reports a shortage itself, but a burst could exceed its limit before the report arrives.
+    func sharedRoom(state: Int, smallestLimit: Int) -> Int {
+        guard (1..<budget.limit).contains(smallestLimit) else { return .max }
+        return max(MemoryBudget(limit: smallestLimit).critical - state, smallestLimit / 16) / 2
     }
 
     /// The bytes of writes that finish work for which this node, and each that is short, still has memory.
