@@ -30,6 +30,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let historyIdentity = FormatLevel(3)
     /// From this one on, replicas exchange digests of their state.
     public static let stateDigests = FormatLevel(3)
+    /// From this one on, the state holds a memory budget for its caches.
+    public static let cacheBudget = FormatLevel(3)
     /// What this build reads.
     public static let newest = FormatLevel(3)
 

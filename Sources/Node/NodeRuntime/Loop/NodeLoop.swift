@@ -193,6 +193,7 @@ final class NodeLoop {
             clusterName: configuration.clusterName, version: parleyVersion)
         settings.corsOrigins = configuration.corsOrigins
         settings.allowedHosts = configuration.allowHosts
+        settings.limits.pageBytes = configuration.memory.share(of: .max)
         settings.memberNames = roster.members.map(\.name)
         settings.algorithms =
             [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
@@ -225,7 +226,8 @@ final class NodeLoop {
         peerConnections = [Set<ConnectionID>](repeating: [], count: roster.peers.count)
         requestIDs = RequestIDs(seed: seed)
         spans = SeededGenerator(seed: Entropy.seed())
-        inboxes = Inboxes(own: configuration.name)
+        inboxes = Inboxes(
+            own: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
         let process = UInt64(clamping: Clock.wallMicroseconds())
         datagrams = Datagrams(
             socket: socket,

@@ -79,6 +79,7 @@ extension NodeLoop {
             metrics.note(watches, streams, seatLines)
             metrics.note(clockWatch)
             metrics.note(consistencyFigures, count: node.consistency.comparisons, outOfService)
+            metrics.note(memoryBreakdown)
             metrics.note(audit, auditFile)
             metrics.note(node.replica.keyspace.coordination)
             metrics.note(datagrams.links, datagrams.events, outbox)
