@@ -13,16 +13,20 @@ func readLog(
     line: ((String) -> String) -> String
 ) throws(CommandFailure) {
     var client = try connection.client(waiting: .seconds(20))
+    var poller = try LongPoller(connection)
     var (last, left) = (after, most)
     while left > 0 {
         // What there is; then, if that is nothing, what comes next.
         var found: [JSONValue] = []
-        for (most, wait) in [(min(left, 500), "0s"), (1, "20s")] where found.isEmpty {
+        for (most, wait) in [(min(left, 500), "0s"), (1, LongPoller.waitParameter)] where found.isEmpty {
             guard wait == "0s" || follows else { return }
             var part = call
             part.query += given(("max", "\(most)"), ("wait", wait), ("after", last))
             let asked = part
-            let body = try calling { () throws(ClientError) in try client.succeed(asked).body }
+            let body =
+                follows
+                ? try poller.poll(asked).body
+                : try calling { () throws(ClientError) in try client.succeed(asked).body }
             found = body.split(separator: 10).compactMap { try? JSONValue(parsing: Array($0)) }
                 .filter { $0["hb"] == nil }
         }

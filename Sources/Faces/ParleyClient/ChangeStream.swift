@@ -15,12 +15,13 @@ public final class ChangeStream {
         public let json: JSONValue
     }
 
+    /// How one request ended.
     private enum Leg {
-        /// The stream ended, or broke after something had come.
+        /// The node served it; the next request goes to the same node.
         case went
-        /// Nothing came.
+        /// The node failed, or is stopping.
         case failed(String)
-        /// Whoever is told has enough.
+        /// The caller has enough.
         case enough
     }
 
@@ -30,13 +31,16 @@ public final class ChangeStream {
     private let call: Call
     /// Whether it tells states, of which the present one is always the first.
     private let isOfStates: Bool
-    private var place = 0
     /// The first revision that was not told; nil while the stream has to begin with the present items.
     private var next: UInt64?
+    /// The `wait` of the next request. A node that has not ended its response `timeout` later has failed.
+    private var part = ChangeStream.shortPart
+    /// Whether the caller has reached the cluster already, so that not even the first connection is given up.
+    package var isEstablished = false
 
-    /// A node that says nothing for so long is given up. A stream is asked for in parts of a shorter time.
-    private static let silence = Instant.Span.seconds(30)
-    private static let part = "20s"
+    private static let shortPart = Instant.Span.seconds(5)
+    private static let snapshotPart = Instant.Span.seconds(25)
+    private static let longestPart = Instant.Span.seconds(300)
     private static let lineLimit = 64 << 20
 
     /// Follows what `query`, as of `GET /watch`, selects; from `revision` on, or without one from the present
@@ -50,6 +54,7 @@ public final class ChangeStream {
         self.timeout = timeout
         call = Call("GET", "/watch", query: query)
         next = revision
+        if revision == nil { part = Self.snapshotPart }
         isOfStates = false
     }
 
@@ -69,85 +74,107 @@ public final class ChangeStream {
     /// Hands over each line, until `body` says false; calls `pause` when all endpoints have failed, before it
     /// asks them again. Throws if no endpoint can serve the stream, or if what it needs was compacted.
     public func follow(pause: () -> Void, _ body: (Line) -> Bool) throws(ClientError) {
-        var failures: [String] = []
-        var failingSince: ContinuousClock.Instant?
+        try follow(Reconnection(endpoints: endpoints, timeout: timeout, report: nil), pause, body)
+    }
+
+    /// Like ``follow(pause:_:)``, but once connected it reconnects for as long as it takes, and reports that.
+    public func follow(
+        pause: () -> Void, reporting report: @escaping (ConnectionEvent) -> Void, _ body: (Line) -> Bool
+    ) throws(ClientError) {
+        try follow(Reconnection(endpoints: endpoints, timeout: timeout, report: report), pause, body)
+    }
+
+    private func follow(
+        _ reconnection: Reconnection, _ pause: () -> Void, _ body: (Line) -> Bool
+    ) throws(ClientError) {
+        var reconnection = reconnection
+        if isEstablished { reconnection.assumeConnected() }
         while true {
-            switch try run(body) {
+            let leg = try run(at: reconnection.endpoint) { line in
+                reconnection.succeeded()
+                return body(line)
+            }
+            switch leg {
             case .enough: return
-            case .went:
-                failures = []
-                failingSince = nil
-            case .failed(let reason):
-                failures.append("\(endpoints[place]): \(reason)")
-                let since = failingSince ?? .now
-                failingSince = since
-                place = (place + 1) % endpoints.count
-                guard (ContinuousClock.now - since).span < timeout else {
-                    throw .unavailable(failures.suffix(endpoints.count).joined(separator: "; "), nil)
-                }
-                failures.removeFirst(max(0, failures.count - endpoints.count))
-                if failures.count >= endpoints.count { pause() }
+            case .went: break
+            case .failed(let reason): if try reconnection.failed(reason) { pause() }
             }
         }
     }
 
-    /// One connection.
-    private func run(_ body: (Line) -> Bool) throws(ClientError) -> Leg {
+    /// Sends one request and reads its lines.
+    private func run(at endpoint: Endpoint, _ body: (Line) -> Bool) throws(ClientError) -> Leg {
         var call = call
-        if !isOfStates {
-            call.query.append(("wait", Self.part))
-            call.query.append(next.map { ("from", "\($0)") } ?? ("snapshot", nil))
+        call.query.append(("wait", "\(part.milliseconds)ms"))
+        if !isOfStates { call.query.append(next.map { ("from", "\($0)") } ?? ("snapshot", nil)) }
+        var request = HTTPCall("GET", endpoint.url + call.target)
+        request.headers += endpoint.credentials
+        request.timeout = part + min(timeout, Self.shortPart)
+        var input: [UInt8] = []
+        var end: Result<Leg, ClientError>?
+        var lastLine: ContinuousClock.Instant?
+        let first = next
+        var hasData = false
+        // A snapshot or a revision that did not fit into this request needs a longer one.
+        defer {
+            if next != first {
+                part = Self.shortPart
+            } else if hasData {
+                part = min(part * 4, Self.longestPart)
+            }
         }
-        var request = HTTPCall("GET", endpoints[place].url + call.target)
-        request.headers += endpoints[place].credentials
-        request.timeout = Self.silence
-        var (input, refusal): ([UInt8], [UInt8]) = ([], [])
-        var (status, hasCome, isEnough) = (0, false, false)
-        var failure: ClientError?
-        let endpoint = endpoints[place]
+        let status: Int
         do throws(CurlError) {
-            let answer = try http.perform(request) { code, piece in
-                status = code
-                guard code == 200 else {
-                    refusal.append(contentsOf: piece)
-                    return refusal.count < 1 << 20
-                }
+            status = try http.perform(request) { code, piece in
                 input.append(contentsOf: piece)
+                guard code == 200 else { return input.count < 1 << 20 }
                 var start = 0
-                while let end = input[start...].firstIndex(of: UInt8(ascii: "\n")) {
-                    let line = Array(input[start..<end])
-                    start = end + 1
-                    guard !line.isEmpty else { continue }
-                    guard let json = try? JSONValue(parsing: line) else {
-                        failure = .malformed("a line that is no JSON", endpoint)
-                        return false
+                while end == nil, let lineEnd = input[start...].firstIndex(of: UInt8(ascii: "\n")) {
+                    let bytes = Array(input[start..<lineEnd])
+                    start = lineEnd + 1
+                    guard !bytes.isEmpty else { continue }
+                    guard let json = try? JSONValue(parsing: bytes) else {
+                        end = .failure(.malformed("a line that is no JSON", endpoint))
+                        break
                     }
-                    if let problem = json["error"] {
-                        failure = .refused(
-                            Problem(
-                                Answer(
-                                    status: Int(problem.number("status") ?? 0), fields: [],
-                                    body: problem.serialized(), endpoint: endpoint)))
-                        return false
-                    }
-                    hasCome = true
-                    if !body(Line(bytes: line, json: json)) { isEnough = true }
-                    note(json)
-                    if isEnough { return false }
+                    end = handle(Line(bytes: bytes, json: json), from: endpoint, body)
+                    lastLine = .now
+                    hasData = hasData || json["items"] != nil || json["events"] != nil
                 }
                 input.removeFirst(start)
-                return input.count < Self.lineLimit
-            }
-            status = answer.status
+                // A long request would notice a silent node late.
+                if end == nil, part > Self.shortPart, next != first { end = .success(.went) }
+                return end == nil && input.count < Self.lineLimit
+            }.status
         } catch {
-            if let failure { throw failure }
-            if isEnough { return .enough }
-            return hasCome ? .went : .failed(error.reason)
+            if let end { return try end.get() }
+            guard error.kind == .timedOut else { return .failed(error.reason) }
+            // The time may have gone into `body`.
+            let isBusy = lastLine.map { ContinuousClock.now - $0 < .seconds(1) } ?? false
+            return isBusy ? .went : .failed("the node is silent")
         }
-        if status == 200 { return .went }
-        let problem = Problem(Answer(status: status, fields: [], body: refusal, endpoint: endpoint))
-        if status < 500, status != 429 { throw .refused(problem) }
-        return .failed("\(problem)")
+        if status == 200 { return lastLine == nil ? .failed("the stream ended without a line") : .went }
+        return try Self.leg(after: Answer(status: status, fields: [], body: input, endpoint: endpoint)).get()
+    }
+
+    /// Passes a line on, unless it is an error. Returns how the request ends, or nil if it goes on.
+    private func handle(
+        _ line: Line, from endpoint: Endpoint, _ body: (Line) -> Bool
+    ) -> Result<Leg, ClientError>? {
+        if let problem = line.json["error"] {
+            let status = Int(problem.number("status") ?? 0)
+            return Self.leg(
+                after: Answer(status: status, fields: [], body: problem.serialized(), endpoint: endpoint))
+        }
+        let wantsMore = body(line)
+        note(line.json)
+        guard wantsMore else { return .success(.enough) }
+        return line.json["bye"] == nil ? nil : .success(.failed("the node is stopping"))
+    }
+
+    private static func leg(after refusal: Answer) -> Result<Leg, ClientError> {
+        let problem = Problem(refusal)
+        return problem.isTransient ? .success(.failed("\(problem)")) : .failure(.refused(problem))
     }
 
     /// Notes how far the stream is.

@@ -25,6 +25,8 @@ struct GroupMembership: ~Copyable {
     private var looked: Instant
     /// For how long it may go on with what it is to give up, perhaps since right after it looked.
     private var revocation = Instant.Span.zero
+    /// Whether another process has taken over the name.
+    private var isFenced = false
 
     /// Joins, prints what the member owns, and keeps the membership.
     static func run(_ call: Call, path: String, worker: String, _ connection: ClientOptions) throws {
@@ -40,7 +42,14 @@ struct GroupMembership: ~Copyable {
             }
         }
         let asked = Clock.now()
-        let answer = try calling { () throws(ClientError) in try client.succeed(call) }
+        // With the key a retry gets the first response, so 200 means that the member is another process.
+        var call = call
+        let key = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+        call.fields.append(("Idempotency-Key", key))
+        let answer = try calling { [call] () throws(ClientError) in try client.succeed(call) }
+        guard answer.status == 201 else {
+            throw CommandFailure(.notHad, "another process has the name \(worker)")
+        }
         guard let json = try? JSONValue(parsing: answer.body), let lease = json.text("lease"),
             let milliseconds = json.number("ttl_ms")
         else { throw CommandFailure(.failure, "the answer makes no sense") }
@@ -75,7 +84,8 @@ struct GroupMembership: ~Copyable {
     /// membership has ended, or may have.
     private mutating func keep(_ first: [UInt8]?) throws {
         var news = first
-        while signals.next() == nil {
+        var outage = OutageReporter()
+        while !isFenced, signals.next() == nil {
             // When nobody reads any more, whoever worked on the partitions is gone. When the news can't be
             // written for another reason they may still work, and the member's time runs out.
             if let line = news, try !Terminal.offer(withLineEnd(line)) { break }
@@ -86,18 +96,25 @@ struct GroupMembership: ~Copyable {
                     _ = try client.renew(lease: lease)
                     renewed = now
                 }
-                // Only for a moment, so that signals are heard in between.
-                news = try look(wait: min(timeToLive.milliseconds / 6, revocation.milliseconds / 3, 1_000))
+                // Short, so that signals are handled in between, and within one endpoint's share of the timeout.
+                let share = client.timeout.milliseconds / Int64(client.endpoints.count)
+                news = try look(wait: max(1, min(share / 2, 1_000)))
+                outage.succeeded()
             } catch {
                 if case .refused = error { throw CommandFailure(error) }
                 // It may have been told to give something up right after it looked.
                 guard Clock.now() < min(renewed + timeToLive, looked + revocation) else {
                     throw CommandFailure(error)
                 }
+                outage.failed(error)
+                usleep(50_000)
             }
         }
-        let call = Call("POST", path + "/leave", query: [("worker", worker)])
-        _ = try calling { () throws(ClientError) in try client.succeed(call) }
+        guard !isFenced else {
+            throw CommandFailure(.notFound, "another process has joined as \(worker): all work has to stop")
+        }
+        // Leaving by name could remove a successor.
+        _ = try calling { () throws(ClientError) in try client.revoke(lease: lease) }
     }
 
     /// Asks what it owns; nil if that is nothing new. With a wait, in milliseconds, it is answered as soon
@@ -112,6 +129,9 @@ struct GroupMembership: ~Copyable {
         guard let json = try? JSONValue(parsing: answer.body), let next = json.number("generation"),
             let revocation = json.number("revocation_ms")
         else { return nil }
+        // Older nodes do not name the lease, and never replace a member.
+        isFenced = json.text("lease").map { $0 != lease } ?? false
+        guard !isFenced else { return nil }
         looked = asked
         self.revocation = .milliseconds(Int(revocation))
         // Leaves time for another node to be asked before all work has to stop.

@@ -19,6 +19,7 @@ struct Keeper: ~Copyable {
     private let signals: SignalSource
     private var poller: Poller
     private var renewAt = Instant.zero
+    private var outage = OutageReporter()
     /// Until when it is certain that it has not ended.
     private(set) var safeUntil = Instant.zero
 
@@ -65,11 +66,13 @@ struct Keeper: ~Copyable {
         }
         do throws(ClientError) {
             try renew(&client)
+            outage.succeeded()
             renewed(at: asked)
         } catch {
             if case .refused = error { throw CommandFailure(error) }
             let now = Clock.now()
             guard !isDue, now < safeUntil else { throw CommandFailure(error) }
+            outage.failed(error)
             renewAt = min(now + .milliseconds(200), safeUntil)
         }
     }

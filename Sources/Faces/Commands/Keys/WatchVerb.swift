@@ -23,9 +23,9 @@ struct Watch: ParsableCommand, TakesBytes {
             fails that is said, and the next change comes.
 
             When a node fails, the next endpoint goes on where it stopped: nothing is left \
-            out, and only the changes of a revision that was interrupted come twice. Ends \
-            with 1 if what comes next was compacted, and with 5 if no node answers for as \
-            long as --timeout says.
+            out, and only the changes of a revision that was interrupted come twice. It \
+            reconnects until it is stopped, and says so on standard error. Ends with 1 if \
+            what comes next was compacted, and with 5 if no node answers at its start.
             """)
 
     @Option(help: "One key.") var key: String?
@@ -63,10 +63,11 @@ struct Watch: ParsableCommand, TakesBytes {
         }
         let stream = ChangeStream(
             query, from: begin, endpoints: client.endpoints, timeout: client.timeout)
+        stream.isEstablished = from == nil && !snapshot
         let runner = command.isEmpty ? nil : try ChangeRunner(command)
         var left = max ?? .max
         try calling { () throws(ClientError) in
-            try stream.follow(pause: { usleep(100_000) }) { line in
+            try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
                 if let runner { runner.run(line.json) } else { show(line) }
                 if line.json["events"] != nil, line.json["more"] == nil { left -= 1 }
                 return left > 0

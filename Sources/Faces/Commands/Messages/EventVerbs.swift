@@ -67,21 +67,19 @@ struct EventsVerb: ParsableCommand {
         }
 
         func run() throws {
-            var client = try connection.client(waiting: .seconds(20))
+            var poller = try LongPoller(connection)
             var last = after
             var left = max ?? .max
             while left > 0 {
                 // What there is; then, if that is nothing, what comes next.
                 var call = eventsCall(topic, after: last)
                 call.query.append(("max", "\(min(left, 100))"))
-                let list = call
-                let body = try calling { () throws(ClientError) in try client.succeed(list).body }
+                let body = try poller.poll(call).body
                 var events = (try? JSONValue(parsing: body))?["items"]?.elements ?? []
                 if events.isEmpty {
                     call = eventsCall(topic, after: last)
-                    call.query += [("max", "1"), ("wait", "20s")]
-                    let next = call
-                    let line = try calling { () throws(ClientError) in try client.succeed(next).body }
+                    call.query += [("max", "1"), ("wait", LongPoller.waitParameter)]
+                    let line = try poller.poll(call).body
                     if let event = try? JSONValue(parsing: line), event["id"] != nil { events = [event] }
                 }
                 for event in events {

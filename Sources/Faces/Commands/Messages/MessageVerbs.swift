@@ -115,11 +115,11 @@ struct InboxVerb: ParsableCommand {
         guard follow else {
             return try list(call, as: .inbox, output, connection, waiting: .seconds(600))
         }
-        var client = try connection.client(waiting: .seconds(30))
-        if wait == nil { call.query.append(("wait", "20s")) }
-        let next = call
+        var poller = try LongPoller(
+            connection, wait: wait.flatMap { TimeSpan(argument: $0) }?.span ?? LongPoller.wait)
+        if wait == nil { call.query.append(("wait", LongPoller.waitParameter)) }
         while true {
-            let body = try calling { () throws(ClientError) in try client.succeed(next).body }
+            let body = try poller.poll(call).body
             for item in (try? JSONValue(parsing: body))?["items"]?.elements ?? [] {
                 Terminal.write(item.serialized(pretty: false) + [10])
             }

@@ -2,15 +2,14 @@
 
 import ArgumentParser
 import Console
-import Glibc
 import JSON
 import ParleyClient
 import Primitives
 
 let watchDiscussion = """
     Each line is the JSON of how it stands. When a node fails, the next endpoint goes on with the state as \
-    it is then: states may be left out, and the latest always comes. Ends with 5 if no node answers for as \
-    long as --timeout says.
+    it is then: states may be left out, and the latest always comes. It reconnects until it is stopped; it \
+    ends with 5 only if no node answers at its start.
     """
 
 /// Refuses a number of states that means nothing.
@@ -27,7 +26,7 @@ func followStates(
     var left = most ?? .max
     var last: [UInt8] = []
     try calling { () throws(ClientError) in
-        try stream.follow(pause: { usleep(100_000) }) { line in
+        try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
             // Signs of life tell nothing, and a new stream begins with what may be known.
             guard line.json["name"] != nil, line.bytes != last else { return true }
             last = line.bytes

@@ -113,13 +113,17 @@ struct JobRun: ~Copyable {
     /// Makes a call again and again until a node can answer it; nil if this program is to end.
     private mutating func insist(_ call: Call) throws(CommandFailure) -> Answer? {
         let end = Clock.now() + Self.patience
+        var outage = OutageReporter()
         while true {
             do throws(ClientError) {
-                return try client.perform(call)
+                let answer = try client.perform(call)
+                outage.succeeded()
+                return answer
             } catch {
                 hear()
                 if stopping != nil { return nil }
                 guard Clock.now() < end else { throw CommandFailure(error) }
+                outage.failed(error)
                 pause(until: Clock.now() + .milliseconds(250))
             }
         }

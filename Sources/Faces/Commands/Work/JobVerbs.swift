@@ -114,9 +114,10 @@ struct JobVerb: ParsableCommand {
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
-            try show(
-                Call("GET", Call.path("/jobs", job), query: pairs(("wait", wait))), connection,
-                waiting: wait?.span ?? .zero)
+            let call = Call("GET", Call.path("/jobs", job), query: pairs(("wait", wait)))
+            guard let wait else { return try show(call, connection) }
+            var poller = try LongPoller(connection, wait: wait.span)
+            printAnswer(try poller.poll(call, until: .now).body)
         }
     }
 

@@ -129,17 +129,14 @@ struct TaskVerb: ParsableCommand {
         var wait: TimeSpan?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        /// For how long a node is asked at a time.
-        private static let part = Instant.Span.seconds(20)
-
         func run() throws {
-            var client = try connection.client(waiting: Self.part)
+            var poller = try LongPoller(connection)
             let end = wait.map { ContinuousClock.now + .milliseconds($0.span.milliseconds) }
             while true {
                 let left = end.map { max(0, ($0 - ContinuousClock.now) / .milliseconds(1)) } ?? .infinity
-                let part = Int(min(left, Double(Self.part.milliseconds)))
+                let part = Int(min(left, Double(LongPoller.wait.milliseconds)))
                 let call = Call("GET", Call.path("/tasks", id), query: [("wait", "\(part)ms")])
-                let answer = try calling { () throws(ClientError) in try client.succeed(call) }
+                let answer = try poller.poll(call, until: end)
                 let json = try calling { () throws(ClientError) in try answer.json() }
                 let state = json.text("state") ?? ""
                 switch state {

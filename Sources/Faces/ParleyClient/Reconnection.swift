@@ -1,0 +1,84 @@
+public import Primitives
+
+/// A change in the connection of a client that follows something.
+public enum ConnectionEvent: Sendable, Equatable, CustomStringConvertible {
+    /// The connection failed for this reason, and other endpoints are tried.
+    case lost(String)
+    /// No endpoint has worked for this long; the text names their failures.
+    case stillLost(Instant.Span, String)
+    /// This endpoint works.
+    case restored(String)
+
+    /// One line for a person.
+    public var description: String {
+        switch self {
+        case .lost(let reason): "connection lost, reconnecting: \(reason)"
+        case .stillLost(let span, let reasons):
+            "still reconnecting after \(span.milliseconds / 1_000) s: \(reasons)"
+        case .restored(let endpoint): "reconnected to \(endpoint)"
+        }
+    }
+}
+
+/// Chooses the endpoint for each attempt of a long-running client, and decides when to pause or give up.
+package struct Reconnection {
+    private let endpoints: [Endpoint]
+    private let timeout: Instant.Span
+    private let report: ((ConnectionEvent) -> Void)?
+    private var index = 0
+    private var hasConnected = false
+    /// The latest failure of each endpoint since the last success.
+    private var reasons: [String] = []
+    private var failures = 0
+    private var failingSince = ContinuousClock.now
+    private var reportedAt = ContinuousClock.now
+
+    private static let reportInterval = Duration.seconds(30)
+
+    /// Gives up when every endpoint has failed and `timeout` has passed. With `report` that applies only to
+    /// the first connection: a client that has been connected once retries for ever.
+    package init(endpoints: [Endpoint], timeout: Instant.Span, report: ((ConnectionEvent) -> Void)?) {
+        precondition(!endpoints.isEmpty, "a client needs an endpoint")
+        (self.endpoints, self.timeout, self.report) = (endpoints, timeout, report)
+    }
+
+    /// The endpoint to use now.
+    package var endpoint: Endpoint { endpoints[index] }
+
+    /// Records that an earlier request has reached the cluster.
+    package mutating func assumeConnected() { hasConnected = true }
+
+    /// The endpoint works.
+    package mutating func succeeded() {
+        if failures > 0, hasConnected { report?(.restored("\(endpoint)")) }
+        (hasConnected, failures, reasons) = (true, 0, [])
+    }
+
+    /// The endpoint has failed, and the next one takes its place. Returns whether all have had their turn, so
+    /// that the caller should pause.
+    package mutating func failed(
+        _ reason: String, at now: ContinuousClock.Instant = .now
+    ) throws(ClientError) -> Bool {
+        let reason = "\(endpoint): \(reason)"
+        reasons = reasons.suffix(endpoints.count - 1) + [reason]
+        failures += 1
+        index = (index + 1) % endpoints.count
+        if failures == 1 { (failingSince, reportedAt) = (now, now) }
+        let (duration, all) = ((now - failingSince).span, reasons.joined(separator: "; "))
+        if let report, hasConnected {
+            if failures == 1 { report(.lost(reason)) }
+            if now - reportedAt >= Self.reportInterval {
+                reportedAt = now
+                report(.stillLost(duration, all))
+            }
+        } else if failures >= endpoints.count, duration >= timeout {
+            throw .unavailable(all, nil)
+        }
+        return failures.isMultiple(of: endpoints.count)
+    }
+}
+
+extension Problem {
+    /// Whether the same read may succeed later or at another node.
+    package var isTransient: Bool { status >= 500 || [408, 421, 429].contains(status) }
+}
