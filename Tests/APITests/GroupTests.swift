@@ -48,6 +48,30 @@ import Testing
         #expect(try fixture.answer(.delete, "/groups/g").json["members"]?.integer == 1)
     }
 
+    @Test func `fence a member when a second process holds its name`() throws {
+        var fixture = Fixture()
+        _ = try fixture.answer(.put, "/groups/g?partitions=4")
+        let first = try fixture.answer(.post, "/groups/g/join?worker=a&hold")
+        let lease = try #require(first.json["lease"]?.string)
+        let token = try #require(first.json["tokens"]?[0]?.integer)
+        for renewal in ["", "&lease=\(lease)", "&hold&lease=\(lease)"] {
+            let again = try fixture.answer(.post, "/groups/g/join?worker=a" + renewal)
+            #expect(again.status == 200 && again.json["tokens"] == first.json["tokens"])
+        }
+
+        let second = try fixture.answer(.post, "/groups/g/join?worker=a&hold")
+        #expect(second.status == 201 && second.json["lease"]?.string != lease)
+        #expect(numbers(second.json["partitions"]) == [0, 1, 2, 3])
+        #expect(numbers(second.json["tokens"])?.allSatisfy { $0 ?? 0 > token } == true)
+        #expect(try fixture.get("/groups/g/check?partition=0&token=\(token)")?.code == "fence_stale")
+        #expect(try fixture.get("/leases/\(lease)")?.status == 404)
+        let back = try fixture.answer(.post, "/groups/g/join?worker=a&hold&lease=\(lease)")
+        #expect(back.status == 409 && back.code == "member_fenced")
+        #expect(try fixture.get("/groups/g/assignment?worker=a&lease=\(lease)")?.code == "member_fenced")
+        #expect(try fixture.get("/groups/g/assignment?worker=a")?.json["tokens"] == second.json["tokens"])
+        #expect(try fixture.answer(.post, "/groups/g/join?worker=b&lease=\(lease)").code == "not_a_member")
+    }
+
     @Test func `tell by name what is wrong, and change nothing then`() throws {
         var fixture = Fixture()
         for target in ["join?worker=a", "sync?worker=a&generation=1", "leave?worker=a"] {

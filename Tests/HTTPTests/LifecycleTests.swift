@@ -117,6 +117,20 @@ struct Played {
         played.connection.endStream(at: played.moment)
     }
 
+    @Test(arguments: [true, false]) func `a half-closed client gets all of a long response`(hasLength: Bool) {
+        var played = Played()
+        played.receive(Self.get)
+        _ = played.connection.nextRequest()
+        played.connection.beginStream(
+            Response(status: 200), length: hasLength ? 1 : nil, isFinite: !hasLength, at: played.moment)
+        played.connection.receivedEnd(at: played.moment)
+        #expect(played.connection.writeStream([42], at: played.moment) == true)
+        played.connection.endStream(at: played.moment)
+        #expect(played.connection.output.contains(42) && !played.connection.shouldClose)
+        played.connection.wrote(played.connection.outputCount, at: played.moment)
+        #expect(played.connection.shouldClose)
+    }
+
     // MARK: Pipelining
 
     @Test func `H61: a thousand pipelined requests are answered in order, one at a time`() {

@@ -95,10 +95,10 @@ import Testing
         outbox.await(id(1))
         #expect(outbox.expectedLogged.map(\.number).sorted() == [7, 9])
         outbox.end(logged: 8, wasTaken: true, at: wall)
-        #expect(!outbox.isStirred && states(1) == [.delivered, .delivered, .delivered])
+        #expect(outbox.moved.isEmpty && states(1) == [.delivered, .delivered, .delivered])
         outbox.end(logged: 7, wasTaken: true, at: wall)
         outbox.end(logged: 9, wasTaken: false, at: wall)
-        #expect(outbox.isStirred && states(1) == [.acked, .delivered, .expired])
+        #expect(outbox.moved == [id(1)] && states(1) == [.acked, .delivered, .expired])
         #expect(outbox.record(id(1))?.recipients[0].path == [.init(state: .acked, time: wall)])
         #expect(outbox.expectedLogged.isEmpty)
     }

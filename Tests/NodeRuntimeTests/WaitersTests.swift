@@ -75,11 +75,53 @@ import Testing
         #expect(waiters.deadline == .never)
     }
 
-    @Test mutating func `those who wait for a range are looked at when anything changes`() throws {
+    @Test mutating func `a write wakes only the polls of ranges that contain its key`() throws {
         hold(1, .change(try read("/kv?prefix=a&wait=1s&after=1")))
+        hold(2, .change(try read("/kv?prefix=ab&wait=1s&after=1")))
+        hold(3, .change(try read("/kv?start=b&end=d&wait=1s&after=1")))
+        hold(4, .change(try read("/kv?prefix=a&wait=1s&after=1")))
+        write("d")
         #expect(due() == [])
-        write("z")
-        #expect(due() == [1])
+        write("ac")
+        #expect(due() == [1, 4])
+        hold(1, .change(try read("/kv?prefix=a&wait=1s&after=1")))
+        write("ab")
+        write("c")
+        #expect(due() == [2, 3, 1])
+    }
+
+    @Test mutating func `an expired poll of a range does not scan the changes that were checked`() throws {
+        hold(1, .change(try read("/kv?prefix=a&wait=1s&after=1")))
+        for key in ["x", "y", "z"] { write(key) }
+        #expect(due() == [])
+        let checked = store.revision
+        write("a")
+        let woken = waiters.due(in: store, at: .milliseconds(1_000))
+        guard case .change(let plan)? = woken.first?.0.cause else { throw Reports.Missing() }
+        #expect(plan.knownRevision == checked)
+    }
+
+    @Test mutating func `polls of tasks, jobs, groups and inboxes are woken only by their own`() throws {
+        hold(1, .change(try read("/tasks/\(TaskID(7))?wait=1s")))
+        hold(2, .change(try read("/jobs/\(JobID(7))?wait=1s")))
+        hold(3, .change(try read("/groups/g?wait=1s")))
+        hold(4, .change(try read("/groups/g/assignment?worker=w&after=1&wait=1s")))
+        hold(5, .message(try local("/inbox/n1?wait=1s")))
+        hold(6, .transition(try local("/raft/transitions?wait=1s"), known: 3))
+        write("a")
+        waiters.isStirred = true
+        waiters.wake(.polled(RowKey(.task, 8)))
+        waiters.wake(.inbox("n2"))
+        #expect(due() == [])
+        let signs: [Waiters.Sign] = [
+            .polled(RowKey(.task, 7)), .polled(RowKey(.job, 7)), .polled(RowKey(.group, "g")),
+            .polled(.member("w", of: "g")), .inbox("n1"), .transition,
+        ]
+        for (index, sign) in signs.enumerated() {
+            waiters.wake(sign)
+            #expect(waiters.deadline == .zero)
+            #expect(due() == [index + 1])
+        }
     }
 
     @Test mutating func `those who wait for a key of a forgotten past are all looked at`() throws {
@@ -96,28 +138,21 @@ import Testing
         #expect(due() == [1, 2])
     }
 
-    @Test mutating func `those who wait for a revision are looked at when it may be there`() throws {
-        hold(1, .revision(Revision(5), try read("/kv/a")))
+    @Test mutating func `those who wait for a revision are looked at when it is there`() throws {
+        hold(1, .revision(store.revision.next.next, try read("/kv/a")))
+        write("a")
         #expect(due() == [])
         write("a")
         #expect(due() == [1])
     }
 
-    @Test mutating func `those who wait for a message or a transition are looked at when one comes`() throws {
-        hold(1, .message(try local("/inbox/n1?wait=1s")))
-        hold(2, .transition(try local("/raft/transitions?wait=1s"), known: 3))
-        #expect(due() == [])
-        waiters.isStirred = true
-        #expect(due() == [1, 2])
-    }
-
     @Test mutating func `whoever is put back is not looked at again until something happens`() throws {
         hold(1, .transition(try local("/raft/transitions?wait=1s"), known: 3))
-        waiters.isStirred = true
+        waiters.wake(.transition)
         for (waiter, _) in waiters.due(in: store, at: .zero) { waiters.insert(waiter) }
         #expect(waiters.count == 1)
         #expect(due() == [])
-        waiters.isStirred = true
+        waiters.wakeAll()
         #expect(due() == [1])
     }
 
@@ -154,7 +189,7 @@ import Testing
         waiters.remove(ConnectionID(slot: 2, generation: 2))
         #expect(waiters.count == 1)
         write("a")
-        waiters.isStirred = true
+        waiters.wake(.inbox("n1"))
         #expect(due() == [2])
     }
 
@@ -242,6 +277,14 @@ import Testing
         #expect(waiters.takeOldest(at: jobs) == nil)
         #expect(waiters.takeOldest(at: mails)?.connection == connection(2))
         #expect(waiters.isEmpty && waiters.rows.isEmpty)
+    }
+
+    @Test mutating func `a claim of several kinds waits in the lanes of those kinds alone`() throws {
+        let plan = try writePlan("/tasks/claim?worker=w&kinds=b,a,b&wait=5s")
+        hold(1, .turn(at: try #require(plan.repeats).row, plan))
+        #expect(waiters.rows == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b")])
+        #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"))?.connection == connection(1))
+        #expect(waiters.rows.isEmpty)
     }
 
     @Test mutating func `who is tried again waits for no longer than at first`() throws {

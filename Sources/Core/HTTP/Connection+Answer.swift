@@ -38,11 +38,16 @@ extension Connection {
     /// Begins an answer whose body comes in pieces: with `length` under `Content-Length`, otherwise chunked,
     /// or ended by closing for HTTP/1.0. `head.body` is its first piece. Does nothing if the connection was
     /// given up meanwhile; stops the process if there is no request under way.
-    public mutating func beginStream(_ head: Response, length: Int? = nil, at moment: Moment) {
+    ///
+    /// The end of the client's input ends the stream, unless it has a `length` or `isFinite`.
+    public mutating func beginStream(
+        _ head: Response, length: Int? = nil, isFinite: Bool = false, at moment: Moment
+    ) {
         guard phase != .ended else { return }
         precondition(phase == .answering, "there is no request to answer")
         willOutput(at: moment)
         phase = .streaming
+        self.isFinite = isFinite || length != nil
         appendHead(head, moment)
         let hasBody = method != .head && head.status != 204 && head.status != 304
         if let length {

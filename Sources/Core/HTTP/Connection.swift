@@ -52,6 +52,8 @@ public struct Connection: Sendable {
     var minorVersion: UInt8 = 1
     var keepsAlive = true
     var stream = StreamFraming.none
+    /// Whether the stream is an ordinary response in pieces, which a half-closed client still gets.
+    var isFinite = false
 
     // Output: what is unwritten begins at `written`.
     var outgoing: [UInt8] = []
@@ -103,11 +105,12 @@ extension Connection {
         advance(at: moment, fresh: true)
     }
 
-    /// The client has ended its side. What was received completely is still answered; a stream is over.
+    /// The client has ended its side. What was received completely is still answered; an open-ended stream is
+    /// over.
     public mutating func receivedEnd(at moment: Moment) {
         guard !peerHasEnded else { return }
         peerHasEnded = true
-        if phase == .streaming { abandon() } else { advance(at: moment, fresh: false) }
+        if phase != .streaming { advance(at: moment, fresh: false) } else if !isFinite { abandon() }
     }
 
     /// Whether the driver should read: not while too much is unread or unsent, nor after the end.
@@ -147,7 +150,7 @@ extension Connection {
             input.removeAll(keepingCapacity: input.capacity <= 4096)
             cursor = 0
         }
-        if peerHasEnded, phase != .ready, phase != .answering, outputCount <= limits.outputBuffer { end() }
+        if peerHasEnded, phase != .ready, !isAnswering, outputCount <= limits.outputBuffer { end() }
     }
 
     /// One part of a request; false if more input or an answer is needed first.

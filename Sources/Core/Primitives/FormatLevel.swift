@@ -28,6 +28,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let sweptLeases = FormatLevel(2)
     /// From this one on, the state holds the random identity of its history.
     public static let historyIdentity = FormatLevel(3)
+    /// From this one on, a process can take over a group membership and fence its holder.
+    public static let memberFencing = FormatLevel(3)
     /// What this build reads.
     public static let newest = FormatLevel(3)
 

@@ -61,6 +61,9 @@ extension WatchTable {
         if let slot = byToken[token] { remove(slot: slot) }
     }
 
+    /// The tokens of the open streams, in ascending order.
+    public var tokens: [UInt64] { byToken.keys.sorted() }
+
     /// The form of an open stream; nil if there is none with this token.
     public func format(of token: UInt64) -> WatchFormat? { byToken[token].map { filter(of: $0).format } }
 

@@ -18,13 +18,14 @@ extension HTTPServer {
     }
 
     /// Begins an answer that comes in pieces; with `length`, that many bytes must follow, `head.body`
-    /// included. False: the connection is gone.
+    /// included. A half-closed client gets the rest only with `length` or `isFinite`. False: the connection
+    /// is gone.
     public mutating func beginStream(
-        _ id: ConnectionID, _ head: Response, length: Int? = nil, at now: Instant
+        _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
     ) -> Bool {
         guard let index = answering(id) else { return false }
         advance(to: now)
-        table[index].http.beginStream(head, length: length, at: moment)
+        table[index].http.beginStream(head, length: length, isFinite: isFinite, at: moment)
         touch(index)
         return true
     }
@@ -89,6 +90,15 @@ extension HTTPServer {
         guard isWatched, table[index].peerHasEnded else { return }
         // The end came before the wish: settle closes the connection.
         touch(index)
+    }
+
+    /// Marks the request in flight as a long poll: if the client ends its side before the response, the
+    /// connection is closed and reported as ``Inbound/closed(_:)``. TCP does not show whether a client has
+    /// closed or half-closed, so other requests are answered in both cases.
+    public mutating func beginLongPoll(on id: ConnectionID) {
+        guard let index = answering(id) else { return }
+        table[index].isLongPoll = true
+        if table[index].peerHasEnded { touch(index) }
     }
 
     /// How long a watched client may be silent, although it is asked for a sign of life.

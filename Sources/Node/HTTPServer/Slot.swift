@@ -17,6 +17,8 @@ struct Slot: ~Copyable {
     var owesAnswer = false
     /// Whether the owner wants to know when the connection ends.
     var isWatched = false
+    /// Whether the request in flight is cancelled when the client ends its side.
+    var isLongPoll = false
     /// Whether the owner wants to know when nothing waits to be written any more.
     var reportsDrain = false
     /// How many bytes of a body that is still arriving count for the connection.
@@ -107,13 +109,13 @@ extension Slot {
 
     /// Answers the request under way.
     mutating func respond(_ response: Response, at moment: Moment) {
-        owesAnswer = false
+        (owesAnswer, isLongPoll) = (false, false)
         http.respond(response, at: moment)
     }
 
     /// Ends the stream under way.
     mutating func endStream(_ last: [UInt8], at moment: Moment) {
-        owesAnswer = false
+        (owesAnswer, isLongPoll) = (false, false)
         http.endStream(last, at: moment)
     }
 
@@ -147,7 +149,7 @@ extension Slot {
             socket.finishSending()
             http.didShutdown(at: moment)
         }
-        return http.shouldClose || isWatched && http.peerHasEnded
+        return http.shouldClose || (isWatched || isLongPoll) && http.peerHasEnded
     }
 
     /// What the poller should watch the socket for.

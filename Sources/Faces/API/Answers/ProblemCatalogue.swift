@@ -145,6 +145,11 @@ extension ProblemCode {
             remedy: "Stop all work on its partitions, then join: curl -X POST '$P/groups/g/join?worker=w1'",
             example: "curl -X POST '$P/groups/g/sync?worker=stranger&generation=1'"),
         entry(
+            .memberFenced, "member_fenced", 409, "Member fenced",
+            cause: "Another process has joined the group under this member's name, and has new tokens.",
+            remedy: "Stop all work and do not join again. Give each process a name of its own.",
+            example: "curl '$P/groups/g/assignment?worker=w1&lease=l-old'"),
+        entry(
             .participantNotFound, "participant_not_found", 404, "Participant not found",
             cause: "No participant has made itself known by that name, or its lease has ended; nor is a node "
                 + "called so.",

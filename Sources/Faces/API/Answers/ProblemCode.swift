@@ -53,6 +53,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case groupNotFound
     /// The group has no such member, or not any more.
     case notAMember
+    /// Another process has taken over the group membership.
+    case memberFenced
     /// There is no such participant.
     case participantNotFound
     /// There is no such barrier.

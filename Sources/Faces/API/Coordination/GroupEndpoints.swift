@@ -13,29 +13,32 @@ extension RouteEntry {
         // With a wait: until nothing moves any more.
         read("getGroup", "/groups/{group}", .read(.groups), [.wait]) { api, asked throws(Problem) in
             let name = try api.thing("group", asked)
-            return .found { keyspace, mayWait in
+            return Question.found { keyspace, mayWait in
                 guard let group = keyspace.group(name) else { return .refused(.group(.notFound(name))) }
                 if mayWait, !group.isSettled { return .wait }
                 return .json { write(group, in: keyspace, to: &$0) }
-            }
+            }.awaiting(RowKey(.group, name))
         },
         // What a member owns; with a wait: once that is of a later generation than the one that it knows.
-        read("getAssignment", "/groups/{group}/assignment", .read(.groups), [.worker, .after, .wait]) {
-            api, asked throws(Problem) in
+        read("getAssignment", "/groups/{group}/assignment", .read(.groups), [.worker, .after, .wait, .lease])
+        { api, asked throws(Problem) in
             try asked.parameters.demand(.after, for: .wait)
             let (name, worker) = (try api.thing("group", asked), try asked.parameters.worker())
             let after = try asked.parameters.number(.after, in: 0...UInt64.max) ?? 0
-            return .found { keyspace, mayWait in
+            let lease = asked.parameters[.lease].map { String(decoding: $0, as: UTF8.self) }
+            return Question.found { keyspace, mayWait in
                 guard let group = keyspace.group(name) else { return .refused(.group(.notFound(name))) }
-                guard let assignment = keyspace.assignment(of: worker, in: name) else {
-                    return .refused(.group(.memberNotFound(name, worker: worker)))
-                }
+                guard let member = keyspace.groupMember(worker, of: name),
+                    let assignment = keyspace.assignment(of: worker, in: name)
+                else { return .refused(.group(.memberNotFound(name, worker: worker))) }
+                if let lease, lease != member.lease { return .refused(.group(.fenced(name, worker: worker))) }
                 if mayWait, assignment.generation <= after { return .wait }
                 return .json { json in
                     write(assignment, to: &json)
                     json.field("revocation_ms", group.revocationTime)
+                    json.field("lease", member.lease)
                 }
-            }
+            }.awaiting(.member(worker, of: name))
         },
         read("checkPartition", "/groups/{group}/check", .read(.groups), [.partition, .token]) {
             api, asked throws(Problem) in
@@ -49,10 +52,19 @@ extension RouteEntry {
         },
         write(
             "putGroup", .put, "/groups/{group}", .write(.groups), PutGroup.self, isFenced: false, told: tell),
-        write(
-            "joinGroup", .post, "/groups/{group}/join", .acquire(.groups), JoinGroup.self, isFenced: false,
-            mayHold: true,
-            told: tell),
+        RouteEntry(
+            "joinGroup", .post, joinPattern, .acquire(.groups),
+            [.worker, .ttl, .lease, .hold, .onDisconnect] + Parameter.routing
+        ) { api, asked throws(Problem) in
+            var fields = try AskedFields(asked, joinPattern, .parameters, api)
+            var claim = ClaimMembership()
+            try claim.fields(&fields)
+            // A plain join is also the heartbeat of a member that polls, so it cannot mean a new process.
+            guard try asked.parameters.flag(.hold) || claim.lease != nil else {
+                return .write(try plan(claim.join, .post, asked, api, mayHold: true, told: tell))
+            }
+            return .write(try plan(claim, .post, asked, api, mayHold: true, told: tell))
+        },
         write(
             "syncGroup", .post, "/groups/{group}/sync", .acquire(.groups), SyncGroup.self, isFenced: false,
             told: tell),
@@ -63,6 +75,8 @@ extension RouteEntry {
             "deleteGroup", .delete, "/groups/{group}", .write(.groups), DeleteGroup.self, isFenced: false,
             told: tell),
     ]
+
+    private static let joinPattern = "/groups/{group}/join"
 
     private static func tell<A: Action>(_ reply: Reply<A>) -> Telling where A.Given == GroupOutcome {
         switch reply.given {
@@ -207,6 +221,27 @@ extension NativeAPI {
             ).with("group", .text(name)).with("members", .number(UInt64(count)))
         case .tooManyMembers(let count):
             Problem(.quotaExceeded, "the group has \(count) members, as many as may be")
+        case .fenced(let name, let worker):
+            Problem(.memberFenced, fencedDetail(worker: worker, group: name))
+                .with("group", .text(name)).with("worker", .text(worker))
         }
+    }
+
+    /// The message for a process whose membership was taken over.
+    package static func fencedDetail(worker: String, group: String) -> String {
+        "another process has joined '\(group)' as '\(worker)': stop all work, and do not join again"
+    }
+}
+
+extension WritePlan {
+    /// A new process's join as older nodes understand it, for a cluster that is still being upgraded; nil for
+    /// any other write.
+    public var withoutFencing: WritePlan? {
+        guard case .operation(.coordinate(.act(let action))) = change,
+            let claim = action.value as? ClaimMembership, claim.lease == nil
+        else { return nil }
+        var plan = self
+        plan.change = .operation(.act(claim.join))
+        return plan
     }
 }

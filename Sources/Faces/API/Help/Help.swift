@@ -284,6 +284,7 @@ enum Help {
             """
             curl -X PUT "$P/groups/g?partitions=64&strategy=sticky"               or consistent_hash, round_robin
             curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold"              a line with each new assignment
+            curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold&lease=l-9"    reconnect, with the first line's lease
             curl -X POST "$P/groups/g/join?worker=w1&ttl=30s"                     without hold: the present one
             curl "$P/groups/g/assignment?worker=w1&after=812&wait=10s"            the next one, after generation 812
             curl -X POST "$P/groups/g/sync?worker=w1&generation=817"              I have stopped what is not in it
@@ -295,6 +296,7 @@ enum Help {
             sync for revocation= (30s). join and sync begin the ttl anew; who is 404 not_a_member stops all work.
             tokens tells for each of the partitions since which generation it is owned: newer than all before. Give it
             to what the work changes, or ask: curl "$P/groups/g/check?partition=3&token=817"     412 fence_stale
+            A join with hold and no lease replaces a member of that name, which is told member_fenced and must stop.
 
             """
         ),

@@ -155,6 +155,8 @@ extension RouteEntry {
 
 /// A question that says itself how its answer is made.
 public struct Question: Sendable {
+    /// The row whose change ends a wait; nil: any change of a key may.
+    var awaitedRow: RowKey?
     let answer: @Sendable (NativeAPI, borrowing Keyspace, RequestTraits, AnswerContext, Bool) -> ReadAnswer
 
     /// With a response of its own, at once.

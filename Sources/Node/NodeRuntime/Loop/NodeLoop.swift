@@ -86,6 +86,7 @@ final class NodeLoop {
     var requests = RequestTable()
     /// Answers that are held back.
     var waiters = Waiters()
+    var staleness: StalenessLimits
     /// Long bodies on their way.
     var bodies: [ConnectionID: LongBody] = [:]
     /// Backups on their way.
@@ -239,6 +240,7 @@ final class NodeLoop {
         }
         room = RoomWatch(budget: configuration.memory, folder: configuration.dataDirectory)
         watches = WatchTable(at: startedAt)
+        staleness = StalenessLimits(electionTimeout: configuration.electionTimeout)
         faults = configuration.enablesFaults ? FaultControl() : nil
     }
 

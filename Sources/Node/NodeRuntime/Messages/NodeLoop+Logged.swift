@@ -78,7 +78,7 @@ extension NodeLoop {
     /// Messages were taken out, or could not be (`code`).
     func finishTaking(_ taking: PendingRequest.Taking, count: Int, _ code: ProblemCode?) {
         inboxes.endTaking(taking.numbers, from: taking.inbox)
-        if code != nil { waiters.isStirred = true }
+        if code != nil { inboxes.stir(taking.inbox) }
         guard let (connection, plan) = taking.client else { return }
         if let code { return refuse(connection, code, plan.traits) }
         var status = status()

@@ -126,7 +126,7 @@ extension NodeLoop {
     func awaitEnd(of id: RequestID, _ plan: MessagePlan, on connection: ConnectionID) {
         outbox.await(id)
         hold(connection, .delivery(plan, id), until: now + (plan.wait ?? .zero), plan.traits)
-        waiters.isStirred = true
+        waiters.wake(.delivery(id))
     }
 
     /// Sends a message to one node; answers how it stands, and under which numbers its end will be told.
@@ -136,7 +136,6 @@ extension NodeLoop {
         guard node != roster.own else {
             let name = words.note.recipient
             guard inboxes.put(words.note, into: name, words.stamp, at: wall) else { throw .full }
-            waiters.isStirred = true
             return (.delivered, [])
         }
         var (bytes, rung) = (words.encoded(), plan.rung)
@@ -222,9 +221,8 @@ extension NodeLoop {
     func settle(participant name: String) {
         guard home(of: name) != roster.own else { return }
         finish(inboxes.close(name), in: name, .absent)
-        inboxes.stir(name)
         // Who waits for its messages is told where it is.
-        waiters.isStirred = true
+        inboxes.stir(name)
     }
 
     /// What a participant showed at a time. The clocks are set after that time first, so that it stays true:

@@ -29,8 +29,8 @@ final class Outbox {
     private var keys: [String: RequestID] = [:]
     /// Messages of which somebody wants to know the end.
     private var awaited: Set<RequestID> = []
-    /// Whether something became of one of these.
-    var isStirred = false
+    /// Those of them whose state has changed.
+    var moved: Set<RequestID> = []
     private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
 
     func record(_ id: RequestID) -> MessageRecord? { records[id] }
@@ -145,7 +145,7 @@ final class Outbox {
     private func move(_ id: RequestID, _ place: Int, to state: MessageRecord.State, at wall: WallTime) {
         guard let record = records[id], state.follows(record.recipients[place].state) else { return }
         records[id]?.recipients[place].step(to: state, at: wall)
-        if awaited.contains(id) { isStirred = true }
+        if awaited.contains(id) { moved.insert(id) }
         count(record.delivery, state)
     }
 

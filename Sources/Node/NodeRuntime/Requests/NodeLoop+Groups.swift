@@ -8,13 +8,9 @@ import Replication
 import Store
 
 extension NodeLoop {
-    /// A group has changed, or what one of its members owns.
-    func noteGroup(_ row: RowKey) {
-        waiters.isStirred = true
-        guard row.isGroupMember, !holds.isEmpty, let lease = node.replica.keyspace.lease(ofMemberAt: row)
-        else {
-            return
-        }
+    /// A member's assignment has changed.
+    func noteMember(_ row: RowKey) {
+        guard !holds.isEmpty, let lease = node.replica.keyspace.lease(ofMemberAt: row) else { return }
         for connection in holds.connections(holding: RowKey(.lease, lease)) { tellAssignment(to: connection) }
     }
 
@@ -23,6 +19,8 @@ extension NodeLoop {
     /// has acknowledged a generation without it.
     func tellAssignment(to connection: ConnectionID) {
         guard var hold = holds[connection], var member = hold.member,
+            // A fenced process must not learn its successor's tokens.
+            node.replica.keyspace.groupMember(member.worker, of: member.group)?.lease == hold.lease,
             let assignment = node.replica.keyspace.assignment(of: member.worker, in: member.group),
             assignment.generation > member.generation
         else { return }

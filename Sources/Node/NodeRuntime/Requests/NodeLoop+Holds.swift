@@ -63,11 +63,10 @@ extension NodeLoop {
     func lookAgain(at row: RowKey) {
         streams.stir(.seat(row))
         tryAgain(at: row)
-        if row.isTask || row.isJob { waiters.isStirred = true }
-        if row.isGroup || row.isGroupMember { noteGroup(row) }
+        waiters.wake(.polled(row))
+        if row.isGroupMember { noteMember(row) }
         if let name = row.participant { settle(participant: name) }
         if let name = row.loggedInbox, home(of: name) == roster.own {
-            waiters.isStirred = true
             inboxes.stir(name)
             if loggedTold != nil { noteLoggedForCuts(in: name) }
         }
@@ -87,7 +86,7 @@ extension NodeLoop {
         for row in waiters.rows { tryAgain(at: row) }
         for name in inboxes.names { settle(participant: name) }
         lookAgainAtLogged()
-        waiters.isStirred = true
+        waiters.wakeAll()
         lookAgainAtRequests()
     }
 
@@ -163,7 +162,7 @@ extension NodeLoop {
     func finishRenewal(of connection: ConnectionID, since start: Instant, _ outcome: Outcome) {
         guard var hold = holds[connection] else { return }
         guard case .coordinated(.lease(.renewed(let lease))) = outcome else {
-            return endHold(of: connection, .leaseNotFound, "lease '\(hold.lease)' has ended")
+            return endLostHold(of: connection, hold)
         }
         if let seat = hold.seat, !isHeld(by: seat) {
             return endHold(of: connection, .notHolder, "it was taken away")
@@ -181,7 +180,7 @@ extension NodeLoop {
 
     private func checkHold(of connection: ConnectionID, _ hold: Hold) {
         guard let lease = node.replica.keyspace.lease(hold.lease) else {
-            return endHold(of: connection, .leaseNotFound, "lease '\(hold.lease)' has ended")
+            return endLostHold(of: connection, hold)
         }
         let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
         guard timeToLive != hold.timeToLive else { return }
@@ -192,6 +191,15 @@ extension NodeLoop {
         hold.renewAt = now
         holds[connection] = hold
         nextHold = now
+    }
+
+    /// Ends the stream of a lease that has ended.
+    private func endLostHold(of connection: ConnectionID, _ hold: Hold) {
+        guard let member = hold.member,
+            node.replica.keyspace.groupMember(member.worker, of: member.group) != nil
+        else { return endHold(of: connection, .leaseNotFound, "lease '\(hold.lease)' has ended") }
+        endHold(
+            of: connection, .memberFenced, NativeAPI.fencedDetail(worker: member.worker, group: member.group))
     }
 
     /// Ends a stream with a problem: what it held is not held any more, or not for certain.

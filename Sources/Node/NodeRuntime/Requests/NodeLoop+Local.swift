@@ -241,6 +241,7 @@ extension NodeLoop {
         ).with("term", .number(transition.term.rawValue))
         if let leader { step = step.with("leader", .text(leader.name)) }
         tell(step)
+        waiters.wake(.transition)
         waiters.isStirred = true
         metrics.transitioned(transition)
         if leader != nil { doctor.led(in: transition.term, at: now) }

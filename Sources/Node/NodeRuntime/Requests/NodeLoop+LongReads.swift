@@ -53,7 +53,7 @@ extension NodeLoop {
     ) {
         noteEnd(on: connection, head)
         dress(&head, for: connection)
-        if server.beginStream(connection, head, length: length, at: now) {
+        if server.beginStream(connection, head, length: length, isFinite: true, at: now) {
             bodies[connection] = LongBody(body)
         }
     }

@@ -128,6 +128,7 @@ extension NodeLoop {
             return refuse(connection, .unsafeMembership, plan.traits, detail: danger)
         }
         if operation.leastLevel > node.replica.keyspace.agreedLevel {
+            if let older = plan.withoutFencing { return write(older, on: connection) }
             return refuse(connection, .upgradeUnfinished, plan.traits)
         }
         let token = requests.insert(.write(connection, plan))
@@ -373,8 +374,9 @@ extension NodeLoop {
         switch answer {
         case .answer(let response): self.answer(connection, response)
         case .stream(let head, let lines): stream(connection, head, .lines(lines))
-        case .watch(let head, let request): beginWatch(connection, head, request, plan.traits)
+        case .watch(let head, let request): beginWatch(connection, head, request, plan)
         case .seatWatch(let head, let watch):
+            staleness.set(maxLag: plan.freshness.maxLag, on: connection)
             begin(
                 SeatSource(watch.view, in: self), head, most: watch.most, wait: watch.wait, plan.traits,
                 on: connection)

@@ -12,15 +12,16 @@ import Watches
 extension NodeLoop {
     /// Begins a stream.
     func beginWatch(
-        _ connection: ConnectionID, _ head: consuming Response, _ request: WatchRequest,
-        _ traits: RequestTraits
+        _ connection: ConnectionID, _ head: consuming Response, _ request: WatchRequest, _ plan: ReadPlan
     ) {
-        guard opens(connection, head, traits, isFull: watches.isFull) else { return }
+        guard opens(connection, head, plan.traits, isFull: watches.isFull) else { return }
+        staleness.set(maxLag: plan.freshness.maxLag, on: connection)
         server.limitUnsent(connection, to: Self.unsentInKernel)
         var request = request
         limit(&request, on: connection)
         watches.add(
-            connection.number, request, in: state(on: connection), at: now, wall: wall, into: &watchEffects)
+            connection.number, request, in: state(on: connection), at: now, wall: bookmarkTime,
+            into: &watchEffects)
         carryOutWatchEffects()
     }
 
@@ -28,7 +29,7 @@ extension NodeLoop {
     func progressWatches() {
         guard !watches.isEmpty, node.replica.keyspace.isHistoryComplete else { return }
         for token in watches.asking() { tellUnsent(on: ConnectionID(number: token)) }
-        watches.step(node.replica.keyspace, at: now, wall: wall, into: &watchEffects)
+        watches.step(node.replica.keyspace, at: now, wall: bookmarkTime, into: &watchEffects)
         carryOutWatchEffects()
     }
 
@@ -46,7 +47,7 @@ extension NodeLoop {
 
     /// Ends all streams: the node stops.
     func endWatches() {
-        watches.endAll(at: now, wall: wall, into: &watchEffects)
+        watches.endAll(at: now, wall: bookmarkTime, into: &watchEffects)
         carryOutWatchEffects()
     }
 

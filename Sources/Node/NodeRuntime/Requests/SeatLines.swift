@@ -49,11 +49,11 @@ final class SeatSource: StreamSource {
     }
 
     func signOfLife() -> [UInt8] {
-        loop.api.seatBookmark(loop.node.replica.keyspace.revision, at: loop.wall, view.format)
+        loop.api.seatBookmark(loop.node.replica.keyspace.revision, at: loop.bookmarkTime, view.format)
     }
 
     func farewell(isStopping: Bool) -> [UInt8] {
         guard isStopping else { return signOfLife() }
-        return loop.api.seatBye(loop.node.replica.keyspace.revision, at: loop.wall, view.format)
+        return loop.api.seatBye(loop.node.replica.keyspace.revision, at: loop.bookmarkTime, view.format)
     }
 }

@@ -16,7 +16,7 @@ extension NodeLoop {
         func deadline(of watches: inout WatchTable) -> Instant { watches.deadline }
         // Watches rest while history is behind, and the replica has a deadline for that.
         let watching = node.replica.keyspace.isHistoryComplete ? deadline(of: &watches) : .never
-        return min(waiters.deadline, nextHold, watching, streams.deadline, callers.nextEnd)
+        return min(waiters.deadline, nextHold, watching, streams.deadline, callers.nextEnd, stalenessDeadline)
     }
 
     /// Gives all of them what they are due.
@@ -28,6 +28,7 @@ extension NodeLoop {
         progressDownloads()
         progressWatches()
         progressStreams()
+        if stalenessDeadline <= now { endStaleClients() }
     }
 
     /// Ends what is held back and what is told: the node stops.

@@ -12,7 +12,8 @@ extension NodeLoop {
         _ traits: RequestTraits, on connection: ConnectionID
     ) {
         guard opens(connection, head, traits, isFull: streams.isFull) else { return }
-        streams.add(connection, source, most: most, wait: wait, at: now)
+        let format: WatchFormat = traits.flags.contains(.events) ? .events : .lines
+        streams.add(connection, source, format: format, most: most, wait: wait, at: now)
     }
 
     /// Sends the head of a stream. False if that is all: the client is refused, or gone, or wanted no more.
@@ -39,7 +40,7 @@ extension NodeLoop {
     /// Tells the streams what they do not know yet.
     func progressStreams() {
         if datagrams.events.takeNews() { streams.stir(.events) }
-        for name in inboxes.takeStirred() { streams.stir(.inbox(name)) }
+        wakeInboxReaders()
         guard streams.deadline <= now else { return }
         seatLines.beginTurn()
         for connection in streams.takeDue(at: now) {

@@ -13,6 +13,10 @@ extension NodeLoop {
     func hold(
         _ connection: ConnectionID, _ cause: Waiter.Cause, until deadline: Instant, _ traits: RequestTraits
     ) {
+        // The client may have left during a read round.
+        guard server.isWaiting(connection) else {
+            return giveUp(Waiter(connection: connection, cause: cause, deadline: deadline))
+        }
         guard !waiters.isFull else {
             return refuse(connection, .overloaded, traits, detail: "too many answers are held back")
         }
@@ -20,15 +24,30 @@ extension NodeLoop {
         traced[connection]?.isHeld = true
         // Who has vanished must not be given a message.
         if case .message = cause { server.expectLife(of: connection, within: .seconds(30)) }
+        switch cause {
+        case .change, .transition, .message, .delivery: server.beginLongPoll(on: connection)
+        // Ordinary requests that take a while: their timeout bounds them, and their clients may half-close.
+        default: break
+        }
         waiters.insert(Waiter(connection: connection, cause: cause, deadline: deadline))
+    }
+
+    /// Wakes the streams and long polls of the inboxes that have changed.
+    func wakeInboxReaders() {
+        for name in inboxes.takeStirred() {
+            streams.stir(.inbox(name))
+            waiters.wake(.inbox(name))
+            waiters.wake(.inbox("node:" + name))
+        }
     }
 
     /// Looks at the held answers that something may have happened to.
     func settleWaiters() {
-        if outbox.isStirred {
-            outbox.isStirred = false
-            waiters.isStirred = true
+        if !outbox.moved.isEmpty {
+            for id in outbox.moved { waiters.wake(.delivery(id)) }
+            outbox.moved = []
         }
+        wakeInboxReaders()
         // In its place: to ask this object for the state copies it.
         func due(at node: inout Node) -> [(Waiter, isOver: Bool)] {
             waiters.due(in: node.replica.keyspace, at: now)
@@ -45,10 +64,10 @@ extension NodeLoop {
             if plan.traits.flags.contains(.explain) {
                 context.explanation = explanation(ofReadOn: connection)
             }
-            let result = render(plan, on: connection, context, isFinal: isOver)
-            switch result {
+            switch render(plan, on: connection, context) {
+            case .wait where isOver: confirmUnchanged(plan, waiter)
             case .wait: waiters.insert(waiter)
-            case .long: readApart(plan, on: connection, context, until: waiter.deadline, isFinal: isOver)
+            case .long: readApart(plan, on: connection, context, until: waiter.deadline, isFinal: false)
             case let answer: take(answer, to: plan, on: connection)
             }
         case .revision(let wanted, let plan):
@@ -83,6 +102,7 @@ extension NodeLoop {
             let code = plan.once == nil ? ProblemCode.shuttingDown : .outcomeUnknown
             refuse(connection, code, plan.traits, requestID: request)
         case .turn(_, let plan):
+            if let outage = outage(maxLag: .zero) { return reject(waiter, outage) }
             server.watch(connection, false)
             guard let outcome = plan.repeats?.nothing else { return }
             answer(connection, api.render(write: plan, outcome: outcome, context: context()))
@@ -97,6 +117,7 @@ extension NodeLoop {
     func giveUp(_ waiter: Waiter) {
         switch waiter.cause {
         case .snapshot(_, let id?): datagrams.links.endCut(id, at: now)
+        case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
         // With a key the client may come back for its place.
         case .end(let request, let plan, _) where plan.once == nil: abandon(request)
         default: break
@@ -178,7 +199,7 @@ extension NodeLoop {
         guard let wish = plan.repeats else { return false }
         guard outcome.isEmptyReceive || outcome.isMissingQueue else {
             waiters.finishTry(connection)
-            tryAgain(at: wish.row)
+            for row in plan.awaitedRows { tryAgain(at: row) }
             return false
         }
         let start = underWay[connection]?.began ?? now
@@ -197,17 +218,18 @@ extension NodeLoop {
     /// A request was refused. If it was one that was tried again, the next one tries in its place, a moment
     /// later: where one was refused because there is no leader or too much to do, so would they all be.
     func endTry(_ plan: WritePlan, on connection: ConnectionID) {
-        guard waiters.finishTry(connection), let wish = plan.repeats else { return }
-        waiters.postpone(wish.row, to: now + .milliseconds(100))
+        guard waiters.finishTry(connection) else { return }
+        for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
     }
 
     /// Lets the one that has waited longest for a row try again: each change of the row lets one try, and
     /// whoever gets something lets the next one.
     func tryAgain(at row: RowKey) {
+        guard !waiters.isEmpty, waiters.has(.row(row)) else { return }
         let keyspace = node.replica.keyspace
+        guard keyspace.mayHaveWork(at: row) else { return }
         var oldest: (connection: ConnectionID, plan: WritePlan)?
         repeat {
-            guard !waiters.isEmpty else { return }
             oldest = waiters.takeOldest(at: row) { $0.mayFind(in: keyspace) }
         } while oldest.map { dropIfSilent($0.connection) } ?? false
         guard let (connection, plan) = oldest else { return }

@@ -3,6 +3,7 @@
 import HTTPServer
 import Primitives
 import Store
+import WatchForms
 
 /// What a stream tells, and how far it is with that. An object of the stream's, and of nobody else.
 protocol StreamSource: AnyObject {
@@ -69,6 +70,7 @@ final class Streams {
 
     private struct Stream {
         let source: any StreamSource
+        let format: WatchFormat
         /// How much it may still be told.
         var left: Int
         let until: Instant
@@ -107,16 +109,22 @@ final class Streams {
         byTopic.reduce(0) { $1.key.kind == kind ? $0 + $1.value.count : $0 }
     }
 
+    /// The streams of these kinds.
+    func all(of kinds: [StreamTopic.Kind]) -> [(connection: ConnectionID, format: WatchFormat)] {
+        streams.compactMap { kinds.contains($1.source.topic.kind) ? ($0, $1.format) : nil }
+    }
+
     /// Whether there is a stream on this connection.
     func has(_ connection: ConnectionID) -> Bool { streams[connection] != nil }
 
     /// Begins a stream, which is told what there is as soon as it is looked at.
     func add(
-        _ connection: ConnectionID, _ source: any StreamSource, most: Int? = nil, wait: Instant.Span? = nil,
-        at now: Instant
+        _ connection: ConnectionID, _ source: any StreamSource, format: WatchFormat = .lines,
+        most: Int? = nil, wait: Instant.Span? = nil, at now: Instant
     ) {
         streams[connection] = Stream(
-            source: source, left: most ?? .max, until: wait.map { now + $0 } ?? .never, told: now, due: now)
+            source: source, format: format, left: most ?? .max, until: wait.map { now + $0 } ?? .never,
+            told: now, due: now)
         byTopic[source.topic, default: []].insert(connection)
         agenda.insert(connection, at: now)
     }

@@ -5,6 +5,7 @@ import HTTPServer
 import Links
 import Primitives
 import Store
+import Watches
 
 /// A request whose answer is held back.
 struct Waiter {
@@ -43,11 +44,18 @@ struct Waiters {
     /// How many answers may be held; more are refused.
     static let limit = 20_000
 
-    /// What lets somebody be looked at again.
-    private enum Sign: Hashable {
+    /// The event that wakes a waiter.
+    enum Sign: Hashable {
         case key([UInt8])
-        case anyKey
-        /// ``Waiters/isStirred``, or any change.
+        case range(KeyRange)
+        /// A change of a task, a job or a group that is polled.
+        case polled(RowKey)
+        /// The lowest revision that is waited for was reached.
+        case revision
+        case inbox(String)
+        case delivery(RequestID)
+        case transition
+        /// ``Waiters/isStirred``, or any change. Only for the few requests of administrators.
         case stir
         case end(RequestID)
         case row(RowKey)
@@ -56,6 +64,11 @@ struct Waiters {
     private var byID: [UInt64: Waiter] = [:]
     private var byConnection: [ConnectionID: UInt64] = [:]
     private var bySign: [Sign: [UInt64]] = [:]
+    /// The ranges among the keys of `bySign`.
+    private var ranges = IntervalTree()
+    private var lowestAwaitedRevision: Revision?
+    /// Waiters that were woken since the last turn.
+    private var woken: [UInt64] = []
     /// An entry counts only if its waiter is still there.
     private var ends = Agenda<UInt64>()
     private var lastID: UInt64 = 0
@@ -69,19 +82,29 @@ struct Waiters {
     /// Rows of which somebody could not be tried, and when the next one is.
     private var postponed: [RowKey: Instant] = [:]
 
-    /// Something happened that those who wait for no key may wait for: a message, a transition, a commit.
+    /// Something happened that a snapshot, a backup or a transfer of leadership may wait for.
     var isStirred = false
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
     var count: Int { byID.count }
     /// When somebody's time is over, or a turn comes that was put off.
-    var deadline: Instant { min(ends.first?.at ?? .never, postponed.values.min() ?? .never) }
+    var deadline: Instant {
+        woken.isEmpty ? min(ends.first?.at ?? .never, postponed.values.min() ?? .never) : .zero
+    }
+    /// All waiters, oldest first.
+    var all: [Waiter] { byID.keys.sorted().compactMap { byID[$0] } }
 
     mutating func insert(_ waiter: Waiter) {
         lastID += 1
         byID[lastID] = waiter
         byConnection[waiter.connection] = lastID
-        bySign[Self.sign(of: waiter.cause), default: []].append(lastID)
+        for sign in Self.signs(of: waiter.cause) {
+            if case .range(let range) = sign, bySign[sign] == nil { ranges.insert(range) }
+            bySign[sign, default: []].append(lastID)
+        }
+        if case .revision(let wanted, _) = waiter.cause {
+            lowestAwaitedRevision = min(wanted, lowestAwaitedRevision ?? wanted)
+        }
         guard waiter.deadline < .never else { return }
         ends.insert(lastID, at: waiter.deadline)
         // Who is looked at often leaves an entry behind each time.
@@ -95,28 +118,61 @@ struct Waiters {
         byConnection[connection].flatMap { take($0) }
     }
 
-    private static func sign(of cause: Waiter.Cause) -> Sign {
+    /// Whether any request waits for this event.
+    func has(_ sign: Sign) -> Bool { bySign[sign] != nil }
+
+    /// Lets the requests that wait for this event be checked at the end of the turn.
+    mutating func wake(_ sign: Sign) {
+        guard !byID.isEmpty, let ids = removeList(sign) else { return }
+        woken += ids
+    }
+
+    /// Wakes every long poll, because changes were missed.
+    mutating func wakeAll() {
+        for sign in Array(bySign.keys) {
+            switch sign {
+            case .end, .row: break
+            default: wake(sign)
+            }
+        }
+    }
+
+    private static func signs(of cause: Waiter.Cause) -> [Sign] {
         switch cause {
         case .change(let plan):
             switch plan.target {
-            case .key(let query): .key(query.key)
-            case .range: .anyKey
-            default: .stir
+            case .key(let query): return [.key(query.key)]
+            case .range(let query): return [.range(query.range)]
+            default: return [plan.awaitedRow.map { .polled($0) } ?? .stir]
             }
-        case .end(let request, _, _): .end(request)
-        case .turn(let row, _): .row(row)
-        case .revision, .transition, .message, .snapshot, .backup, .delivery, .transfer: .stir
+        case .message(let plan):
+            guard case .inbox(let query) = plan.view else { return [.stir] }
+            return [.inbox(query.participant)]
+        case .turn(let row, let plan):
+            // A claim of several kinds waits in the lane of each, not in the lane for all kinds.
+            return row == RowKey(.taskLane) ? plan.awaitedRows.map { .row($0) } : [.row(row)]
+        case .end(let request, _, _): return [.end(request)]
+        case .revision: return [.revision]
+        case .transition: return [.transition]
+        case .delivery(_, let id): return [.delivery(id)]
+        case .snapshot, .backup, .transfer: return [.stir]
         }
+    }
+
+    @discardableResult private mutating func removeList(_ sign: Sign) -> [UInt64]? {
+        guard let ids = bySign.removeValue(forKey: sign) else { return nil }
+        if case .range(let range) = sign { ranges.remove(range) }
+        return ids
     }
 
     private mutating func take(_ id: UInt64) -> Waiter? {
         guard let waiter = byID.removeValue(forKey: id) else { return nil }
         byConnection[waiter.connection] = nil
-        let sign = Self.sign(of: waiter.cause)
-        if let place = bySign[sign].flatMap({ Self.place(of: id, in: $0) }) {
+        for sign in Self.signs(of: waiter.cause) {
+            guard let place = bySign[sign].flatMap({ Self.place(of: id, in: $0) }) else { continue }
             bySign[sign]?.remove(at: place)
+            if bySign[sign]?.isEmpty == true { removeList(sign) }
         }
-        if bySign[sign]?.isEmpty == true { bySign[sign] = nil }
         return waiter
     }
 
@@ -147,30 +203,48 @@ struct Waiters {
             isStirred = false
             while let end = ends.first, byID[end.id] == nil { ends.removeFirst() }
         }
-        guard !byID.isEmpty else { return [] }
-        var ids: [UInt64] = []
+        guard !byID.isEmpty else {
+            if !woken.isEmpty { woken = [] }
+            return []
+        }
         if revision != settledRevision {
-            let complete = keyspace.changes(since: settledRevision) { change in
-                ids += bySign.removeValue(forKey: .key(change.key)) ?? []
-                return true
-            }
-            if case .failure = complete {
-                for case .key(let key) in bySign.keys { ids += bySign.removeValue(forKey: .key(key)) ?? [] }
-            }
-            ids += bySign.removeValue(forKey: .anyKey) ?? []
+            wakeForChanges(in: keyspace)
             isStirred = true
         }
-        if isStirred || keyspace.appliedTerm != settledTerm {
-            ids += bySign.removeValue(forKey: .stir) ?? []
+        if let wanted = lowestAwaitedRevision, wanted <= keyspace.revision {
+            lowestAwaitedRevision = nil
+            wake(.revision)
         }
+        if isStirred || keyspace.appliedTerm != settledTerm { wake(.stir) }
         while let end = ends.first, end.at <= now {
             ends.removeFirst()
-            ids.append(end.id)
+            woken.append(end.id)
         }
-        if endsAll { ids = Array(byID.keys) }
-        return ids.sorted().compactMap { id in
-            take(id).map { ($0, isOver: endsAll || $0.deadline <= now) }
+        if endsAll { woken = Array(byID.keys) }
+        guard !woken.isEmpty else { return [] }
+        let ids = woken.sorted()
+        woken = []
+        return ids.compactMap { id in
+            guard var waiter = take(id) else { return nil }
+            if case .change(var plan) = waiter.cause {
+                plan.markUnchanged(through: settledRevision)
+                waiter.cause = .change(plan)
+            }
+            return (waiter, isOver: endsAll || waiter.deadline <= now)
         }
+    }
+
+    /// Wakes the polls of the keys that have changed since the last turn, and of the ranges around them.
+    private mutating func wakeForChanges(in keyspace: Keyspace) {
+        let complete = keyspace.changes(since: settledRevision) { change in
+            let key = change.key
+            wake(.key(key))
+            var hits: [KeyRange] = []
+            ranges.forEach(containing: key) { hits.append($0) }
+            for range in hits { wake(.range(range)) }
+            return true
+        }
+        if case .failure = complete { wakeAll() }
     }
 }
 
@@ -213,14 +287,12 @@ extension Waiters {
     mutating func takeOldest(
         at row: RowKey, where suits: (WritePlan) -> Bool = { _ in true }
     ) -> (connection: ConnectionID, plan: WritePlan)? {
-        guard !byID.isEmpty, let ids = bySign[.row(row)] else { return nil }
-        for id in ids {
-            guard let waiter = byID[id], case .turn(_, let plan) = waiter.cause, suits(plan) else { continue }
-            _ = take(id)
-            trying[waiter.connection] = waiter.deadline
-            return (waiter.connection, plan)
+        let id = bySign[.row(row)]?.first { id in
+            if case .turn(_, let plan)? = byID[id]?.cause { suits(plan) } else { false }
         }
-        return nil
+        guard let id, let waiter = take(id), case .turn(_, let plan) = waiter.cause else { return nil }
+        trying[waiter.connection] = waiter.deadline
+        return (waiter.connection, plan)
     }
 
     /// The next one for a row is tried at `instant`.

@@ -7,6 +7,7 @@ package import Primitives
 enum GroupActions {
     static let all: [any Action.Type] = [
         PutGroup.self, JoinGroup.self, SyncGroup.self, LeaveGroup.self, DeleteGroup.self,
+        ClaimMembership.self,
     ]
 }
 
@@ -87,6 +88,11 @@ package struct JoinGroup: Action {
         guard state.coordination.count(RowKey(.groupMember, group)) < Limits.groupMembers else {
             throw .group(.tooManyMembers(Limits.groupMembers))
         }
+        return addMember(to: &state)
+    }
+
+    /// Adds the worker, which is no member, and rebalances the group.
+    fileprivate func addMember(to state: inout Keyspace) -> GroupOutcome {
         let lease = state.grantLease(LeaseTerms(timeToLive: timeToLive, name: worker), isPrivate: true)
         let row = RowKey.member(worker, of: group)
         state.coordination.hold(row, under: lease.id)
@@ -98,6 +104,38 @@ package struct JoinGroup: Action {
         state.coordination.shareOut(group)
         member = state.coordination.value(row) ?? member
         return .joined(state.coordination.assignment(of: member, in: group), lease, isNew: true)
+    }
+}
+
+/// Joins as one particular process, which the member's lease identifies. Without a lease the process is a new
+/// one: it replaces a member of its name, whose lease ends and whose tokens become stale (like Kafka's static
+/// membership, KIP-345). With a lease it only renews, so a fenced process cannot take the name back.
+package struct ClaimMembership: Action {
+    package static let code = ActionCode(120, 1), endsLeases = true, leastLevel = FormatLevel.memberFencing
+    /// The group, the worker and its time to live.
+    package var join = JoinGroup()
+    package var lease: String?
+    package init() {}
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try join.fields(&f)
+        try f("lease", &lease, .lease)
+    }
+
+    package func needs(in state: Keyspace, by who: Principal) -> [Need]? { join.needs(in: state, by: who) }
+
+    package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> GroupOutcome {
+        if let lease {
+            guard try state.demandMember(join.worker, of: join.group).lease == lease else {
+                throw .group(.fenced(join.group, worker: join.worker))
+            }
+        } else if let member = state.groupMember(join.worker, of: join.group) {
+            _ = state.endLeases([member.lease])
+            // One rebalance for both changes, so that the partitions stay with the name.
+            state.coordination.leftGroups.remove(join.group)
+            return join.addMember(to: &state)
+        }
+        return try join.carryOut(in: &state, for: request)
     }
 }
 

@@ -41,7 +41,7 @@ extension GroupRefusal: Coded {
     var verdict: Verdict {
         switch self {
         case .notFound, .memberNotFound: .notFound
-        case .otherGeneration, .hasMembers: .conflict
+        case .otherGeneration, .hasMembers, .fenced: .conflict
         case .tooManyMembers: .full
         }
     }
@@ -53,6 +53,7 @@ extension GroupRefusal: Coded {
         case .otherGeneration(let named, let current): writer.form(3, named, current)
         case .hasMembers(let name, let count): writer.form(4, name, count)
         case .tooManyMembers(let count): writer.form(5, count)
+        case .fenced(let name, let worker): writer.form(120, name, worker)
         }
     }
 
@@ -63,6 +64,7 @@ extension GroupRefusal: Coded {
         case 3: self = .otherGeneration(named: try reader.varint(), current: try reader.varint())
         case 4: self = .hasMembers(try reader.string(), try reader.count())
         case 5: self = .tooManyMembers(try reader.count())
+        case 120: self = .fenced(try reader.string(), worker: try reader.string())
         default: throw .malformed
         }
     }

@@ -154,6 +154,8 @@ public enum GroupRefusal: Sendable, Equatable {
     case hasMembers(String, Int)
     /// The group has as many members as it may.
     case tooManyMembers(Int)
+    /// Another process has joined the group under the member's name.
+    case fenced(String, worker: String)
 }
 
 extension Limits {
@@ -168,14 +170,11 @@ extension Limits {
 }
 
 extension RowKey {
-    /// Whether it is that of a group, which changes with whatever is said about the group or its members.
-    public var isGroup: Bool { kind == .group }
-
     /// Whether it is that of a member of a group, which changes with what the member owns.
     public var isGroupMember: Bool { kind == .groupMember }
 
     /// The row of a member of a group.
-    static func member(_ worker: String, of group: String) -> RowKey {
+    package static func member(_ worker: String, of group: String) -> RowKey {
         RowKey(.groupMember, group, worker.utf8)
     }
 }

@@ -67,7 +67,7 @@ extension CoordinationClient {
         case .notFound: follow(with: configure())
         case .memberNotFound: work.membership.generation = nil
         case .otherGeneration: follow(with: join())
-        case .hasMembers, .tooManyMembers: break
+        case .hasMembers, .tooManyMembers, .fenced: break
         }
     }
 

@@ -1,0 +1,46 @@
+// What long polls wait for, so that a change wakes only the requests that it concerns.
+
+public import Primitives
+public import Store
+
+extension ReadPlan {
+    /// The coordination row whose change ends the wait; nil for reads of keys.
+    public var awaitedRow: RowKey? {
+        switch target {
+        case .tasks(let query):
+            if case .one(let id) = query.target { return RowKey(.task, id.number) }
+        case .jobs(let query):
+            if case .one(let id) = query.target { return RowKey(.job, id.number) }
+        case .question(let question): return question.awaitedRow
+        default: break
+        }
+        return nil
+    }
+
+    /// Records that a polled range has not changed up to `revision`, so that the history before it is not
+    /// scanned again.
+    public mutating func markUnchanged(through revision: Revision) {
+        guard case .range(var query) = target, let after = query.after else { return }
+        query.after = max(after, revision)
+        target = .range(query)
+    }
+}
+
+extension WritePlan {
+    /// The rows whose change makes a retry worthwhile: for a claim of tasks, one for each of its kinds.
+    public var awaitedRows: [RowKey] {
+        if case .task(let form) = form, let kinds = form.claim?.kinds, kinds.count > 1 {
+            return Set(kinds).sorted().map { RowKey(.taskLane, $0) }
+        }
+        return repeats.map { [$0.row] } ?? []
+    }
+}
+
+extension Question {
+    /// The same question, asked again only when this row changes.
+    func awaiting(_ row: RowKey) -> Question {
+        var question = self
+        question.awaitedRow = row
+        return question
+    }
+}

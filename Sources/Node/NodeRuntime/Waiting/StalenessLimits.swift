@@ -1,0 +1,36 @@
+import HTTPServer
+import Primitives
+
+/// Decides how long a node without contact to a leader keeps its waiting clients.
+struct StalenessLimits {
+    /// The lag that an ordinary election stays below. No client is sent away before it.
+    let minimum: Instant.Span
+    /// The lag after which every client is sent away.
+    let maximum: Instant.Span
+    /// The `max_lag` of the latest stream on each connection slot.
+    private var maxLags: [UInt32: Instant.Span] = [:]
+    private var nextCheck = Instant.zero
+
+    /// How often the clients of a lagging node are checked.
+    static let interval = Instant.Span.milliseconds(250)
+
+    init(electionTimeout: Instant.Span) { (minimum, maximum) = (electionTimeout * 4, electionTimeout * 10) }
+
+    /// Records the `max_lag` of a stream that begins.
+    mutating func set(maxLag: Instant.Span?, on connection: ConnectionID) {
+        maxLags[connection.slot] = maxLag
+    }
+
+    func maxLag(on connection: ConnectionID) -> Instant.Span? { maxLags[connection.slot] }
+
+    /// Whether a client with this `max_lag` has to go to another node.
+    func isExceeded(by lag: Instant.Span, maxLag: Instant.Span?) -> Bool {
+        lag >= min(maximum, max(minimum, maxLag ?? maximum))
+    }
+
+    /// When the clients must be checked, given when the node was last known to be current.
+    func deadline(currentAsOf: Instant) -> Instant { max(currentAsOf + minimum, nextCheck) }
+
+    /// The clients were checked.
+    mutating func didCheck(at now: Instant) { nextCheck = now + Self.interval }
+}
