@@ -32,6 +32,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let stateDigests = FormatLevel(3)
     /// From this one on, the state holds a memory budget for its caches.
     public static let cacheBudget = FormatLevel(3)
+    /// From this one on, a process can take over a group membership and fence its holder.
+    public static let memberFencing = FormatLevel(3)
     /// What this build reads.
     public static let newest = FormatLevel(3)
 
