@@ -1,5 +1,5 @@
 // What a node does once `Node.takeOutOfService` was called, whatever the reason: it rejects client requests,
-// ends those in flight, takes no backups, and keeps serving diagnostics.
+// ends those in flight, fails /readyz, and keeps serving diagnostics.
 import API
 import Findings
 import HTTP
@@ -40,14 +40,9 @@ extension NodeLoop {
 
     /// Called at the end of each turn while the node is out of service.
     func stayOutOfService(_ reason: OutOfService) {
-        // A scheduled backup would copy the untrusted state, so it counts as failed.
-        backupClock?.next = .never
-        backupClock?.hasFailed = true
-        keptChanges = nil
         guard outOfService == nil else { return }
         outOfService = reason
         markOutOfService()
-        doctor.backupFailure = "the node is out of service"
         doctor.diagnosis = nil
         report(.warning(reason.message(node: configuration.name)))
         endClientRequests(reason)
@@ -84,7 +79,6 @@ extension NodeLoop {
     /// The reason has ended by itself.
     func returnToService() {
         outOfService = nil
-        backupClock?.next = now
         doctor.diagnosis = nil
         report(.notice("this node is in service again"))
     }

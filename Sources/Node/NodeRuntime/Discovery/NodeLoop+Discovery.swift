@@ -9,6 +9,7 @@ import Platform
 import Primitives
 import Replication
 import Store
+import WAL
 
 /// A cofounder's search for a running cluster, which lasts while the node holds nothing.
 struct DiscoveryWatch {
