@@ -96,7 +96,7 @@ struct GroupMembership: ~Copyable {
                     _ = try client.renew(lease: lease)
                     renewed = now
                 }
-                // Short, so that signals are handled in between, and within one endpoint's share of the timeout.
+                // Short enough to handle signals in between, and for one endpoint's share of the timeout.
                 let share = client.timeout.milliseconds / Int64(client.endpoints.count)
                 news = try look(wait: max(1, min(share / 2, 1_000)))
                 outage.succeeded()
