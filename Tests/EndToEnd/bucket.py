@@ -8,6 +8,7 @@ Arguments: port, region, key, secret.
 """
 
 import base64
+import contextlib
 import hashlib
 import hmac
 import http.server
@@ -171,6 +172,10 @@ class Store(http.server.BaseHTTPRequestHandler):
                 self.control(url.path[2:], body)
             else:
                 self.route(url.path, dict(parse_qsl(url.query, keep_blank_values=True)), body)
+
+    def handle(self):
+        with contextlib.suppress(ConnectionError):  # Tests kill the client.
+            super().handle()
 
     do_GET = do_PUT = do_POST = do_DELETE = serve
 

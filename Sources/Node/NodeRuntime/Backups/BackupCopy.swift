@@ -112,7 +112,12 @@ struct BackupCopy: ~Copyable {
     private static func remove(_ files: [BackupFileName], from place: any BackupPlace) -> String? {
         var failures: [String] = []
         for file in files where failures.count < maxFailedDeletions {
-            do { try place.remove(file.text) } catch { failures.append("\(error)") }
+            do {
+                try place.remove(file.text)
+            } catch let error as S3Error where error.status == 0 || error.isTransient {
+                // Each further request would use up its retries, too, and hold up the next backup.
+                return failures.first ?? error.description
+            } catch { failures.append("\(error)") }
         }
         return failures.first
     }

@@ -120,7 +120,7 @@ struct ChangesReplay {
             tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
         }
         all.removeAll { candidate in
-            guard let origin = candidate.header.origin else { return tag != nil }
+            guard let origin = candidate.header.origin else { return !tags.isEmpty }
             return !tags.contains(origin.writer)
                 && !(origin.history.map { tags.contains($0.rawValue) } ?? false)
         }
