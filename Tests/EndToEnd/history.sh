@@ -91,8 +91,8 @@ numbers() {
     echo "$token"
     get "$(url 1)/tasks" --json '{"kind":"a"}' | jq -er .id
     get -X POST "$(url 1)/leases?ttl=1m" | jq -er .id
-    get -X POST "$(url 1)/queues/q/messages" -d m | jq -er .id
-    get -X POST "$(url 1)/queues/q/receive" | jq -er '.. | .receipt? // empty'
+    get -X POST "$(url 1)/queues/q" -d m | jq -er .id
+    get -o /dev/null -w '%header{parley-receipt}\n' -X POST "$(url 1)/queues/q/receive" | grep .
 }
 backup() { "$PARLEY_BIN" backup "$WORK/$1" --endpoints "$(url 1)" >/dev/null; }
 restart_from() { end_all; rm -rf "$WORK"/n?; restore "$1" 1; up 1; wait_ready; }

@@ -6,7 +6,7 @@
 level() { get "$(url "$1")/cluster" | jq .level; }
 have() { local i; for i in $NODES; do [ "$(level "$i")" = "$1" ] || return 1; done; }
 formats() { grep -h '^format' "$WORK"/n?/identity | sort -u; }
-level_is_written() { [ "$(formats)" = "format 3" ]; }
+level_is_written() { [ "$(formats)" = "format 2" ] && [ "$(cat "$WORK"/n?/identity | grep -cx "level 3")" = 3 ]; }
 
 start 1 && start 2 && start 3 --max-level 1
 wait_ready

@@ -46,6 +46,7 @@ extension HistoryStamp: LosslessStringConvertible {
         guard parts.count == 3, let origin = parts[0], let id = parts[1], let since = parts[2] else {
             return nil
         }
-        self.init(origin: origin == 0 ? nil : origin, id: id == 0 ? nil : HistoryID(id), since: LogIndex(since))
+        self.init(
+            origin: origin == 0 ? nil : origin, id: id == 0 ? nil : HistoryID(id), since: LogIndex(since))
     }
 }

@@ -47,15 +47,15 @@ struct RecoverCommand: ParsableCommand {
         }
         let assessment = try working { () throws(StartError) in try RecoveryAssessment(found) }
         for (directory, exclusion) in zip(found, assessment.exclusions) {
-            Terminal.line(
+            say(
                 "\(directory.node): entry \(directory.last.index) of term \(directory.last.term), revision "
                     + "\(directory.revision), \(directory.keys) keys, last changed \(directory.time.rfc3339)"
                     + (exclusion.map { "; not counted: \($0)" } ?? ""))
         }
         let best = found[assessment.best]
-        Terminal.line("\(best.node) has the most. \(assessment.verdict)")
+        say("\(best.node) has the most. \(assessment.verdict)")
         if assessment.isComplete {
-            Terminal.line("This assumes that each directory is as its node left it, and not an earlier copy.")
+            say("This assumes that each directory is as its node left it, and not an earlier copy.")
         }
         guard let backup else { return }
         let purpose = "cannot write \(Terminal.printable(backup.rawBytes))"
@@ -64,6 +64,8 @@ struct RecoverCommand: ParsableCommand {
             try system(purpose) { () throws(SystemError) in try output.write(piece) }
         }
         try system(purpose) { () throws(SystemError) in try output.finish() }
-        Terminal.line("saved in \(Terminal.printable(backup.rawBytes))")
+        say("saved in \(Terminal.printable(backup.rawBytes))")
     }
+
+    private func say(_ line: String) { OutputFile.report(line, beside: backup) }
 }

@@ -11,10 +11,6 @@ import WAL
 public struct SavedFolder: Sendable {
     /// The node's name.
     public let node: String
-    /// How many voters its last configuration has; nil if the directory records none.
-    public var members: Int? { evidence.configuration?.voters.count }
-    /// Whether it holds every entry that its node acknowledged.
-    public var isWhole: Bool { evidence.gap == nil }
     /// The last entry of its log.
     public let last: (index: LogIndex, term: Term)
     /// The store's revision after that.
@@ -73,12 +69,6 @@ public struct SavedFolder: Sendable {
         }
         last = (keyspace.appliedIndex, keyspace.appliedTerm)
         (revision, time, keys) = (keyspace.revision, keyspace.lastTime, keyspace.count)
-    }
-
-    /// Whether this one has everything that the other one has: a log with a later term was led by somebody
-    /// who had all that was committed before.
-    public func isAhead(of other: SavedFolder) -> Bool {
-        evidence.isAhead(of: other.evidence)
     }
 
     /// Gives what it holds as a backup, piece by piece.

@@ -84,9 +84,8 @@ extension NodeLoop {
     }
 
     private func endClientRequests(_ reason: OutOfService) {
-        // These have a last line that sends the client to another node.
-        endHolds()
-        endWatches()
+        // Streams get a last line that sends the client to another node.
+        endStaleClients()
         for (connection, request) in underWay.all where server.isWaiting(connection) {
             if !request.hasEnded {
                 reject(connection, request.asked.isChange ? .outcomeUnknown : .outOfService, reason)

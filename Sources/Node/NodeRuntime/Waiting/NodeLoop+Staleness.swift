@@ -16,7 +16,8 @@ extension NodeLoop {
 
     /// Why the node does not serve replicated state, however current its copy is; nil if it does.
     private var permanentOutage: Outage? {
-        isRemoved ? (.noLeader, "this node \(Self.removal): ask another one") : nil
+        if let outOfService { return (.outOfService, outOfService.message(node: configuration.name)) }
+        return isRemoved ? (.noLeader, "this node \(Self.removal): ask another one") : nil
     }
 
     /// When this node's copy was last known to be current. A leader without a quorum steps down.

@@ -57,8 +57,6 @@ extension RowKey {
     /// The token in the key of such a claim.
     fileprivate var soleToken: UInt64 { bytes.dropLast(8).suffix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 
-    /// Whether it is that of a job.
-    public var isJob: Bool { kind == .job }
 }
 
 extension Coordination {
