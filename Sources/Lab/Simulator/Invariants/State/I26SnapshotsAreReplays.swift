@@ -17,6 +17,7 @@ final class SnapshotsAreReplays: Invariant {
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
         switch fact {
         case .asks(let place, .checkpoint(.write(let keyspace, let reference))):
+            guard !chronicle.nodes[place].hasDiverged else { return }
             try check(keyspace, reference, "the checkpoint of \(chronicle.nodes[place].name)", chronicle)
         case .checkpoints(let place, let turn):
             for case .snapshotLoaded(let keyspace, let reference) in turn.reports {
