@@ -176,12 +176,14 @@ import Testing
         for key in ["a", "a", "a", "b/1", "c", "d/1", "e"] { fixture.put(key, key + "-value") }
         var small = settings
         small.limits.pageBytes = 1
+        var context = fixture.context
+        context.mayTakeLong = true
         func pages(_ api: NativeAPI) -> [JSONValue] {
             var (pages, cursor): ([JSONValue], String?) = ([], "")
             while let query = cursor, pages.count < 20,
                 case .read(let plan) = api.plan(for: request(.get, target + query)),
                 case .answer(let response) = api.render(
-                    read: plan, keyspace: fixture.keyspace, context: fixture.context)
+                    read: plan, keyspace: fixture.keyspace, context: context)
             {
                 pages.append(response.json)
                 cursor = response.json["next"]?.string.map { "&cursor=" + $0 }

@@ -120,7 +120,7 @@ done
 check "revisions grow" sort -nc <(column 1)
 check "fencing tokens grow" sort -nc <(column 2)
 check "and stay below 2^53" test "$(column 2 | tail -1)" -lt $((1 << 53))
-same "a wait from an earlier history is not left waiting" 410 \
+same "a wait from an earlier history gets the present value" 200 \
     "$(status "$(url 1)/kv/config?wait=2s&after=$(column 1 | sed -n 4p)")"
 
 # One member is restored differently.

@@ -169,7 +169,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         let (old, restored) = (History(label: "old"), History(label: "restored", term: 2, start: 20))
         try write(old, 3...4)
         var state = restored.state(4)
-        state.beginNewHistory()
+        state.beginNewHistory(maxLevel: .members)
         try store(try checkpoint(state).bytes, as: restored.name(.full(index: 4, term: 2), at: 4))
         try write(restored, 5...8)
         #expect(try replay(old, to: 27).contains("belong to another history"))

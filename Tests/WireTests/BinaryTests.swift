@@ -58,16 +58,18 @@ struct BinaryTests {
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: []) }
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: Array("{\"batch\": 300, 1".utf8)) }
         var later = header
-        later[4] = 4
-        #expect(throws: WireError.unknownVersion(4)) { try Envelope(decoding: sealed(later + [0])) }
-        #expect(WireError.unknownVersion(4).description.contains("this node speaks up to 3"))
+        later[4] = 5
+        #expect(throws: WireError.unknownVersion(5)) { try Envelope(decoding: sealed(later + [0])) }
+        #expect(WireError.unknownVersion(5).description.contains("this node speaks up to 4"))
     }
 
     @Test func `a batch says which level its cluster has agreed on`() throws {
         var batch = envelope([])
         #expect(batch.encode()[4...5] == [2, 0])
-        batch.level = .newest
+        batch.level = .members
         #expect(batch.encode()[4...5] == [3, 0])
+        batch.level = .newest
+        #expect(batch.encode()[4...5] == [4, 0])
         #expect(try Envelope(decoding: batch.encode()) == batch)
     }
 

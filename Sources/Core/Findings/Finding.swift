@@ -20,9 +20,9 @@ package struct Finding: Sendable, Equatable {
     /// What can be found. The names are part of the interface. Those that are equally severe are told in this
     /// order, causes before what comes of them.
     package enum Code: String, Sendable, CaseIterable {
-        case foreignHistory = "foreign_history"
         case noQuorum = "no_quorum"
         case noLeader = "no_leader"
+        case foreignHistory = "foreign_history"
         case nodeDiverged = "node_diverged"
         case replicasDiverged = "replicas_diverged"
         case diskFull = "disk_full"

@@ -161,9 +161,9 @@ package struct MemberFigures: Judged {
         if peer.answer == .foreignHistory {
             return Finding(
                 .foreignHistory, .critical,
-                "\(peer.name) and \(witness.node) have data of different bootstraps or restores, and exchange "
-                    + "no messages. Stop the node with the wrong data, move its data directory aside, and "
-                    + "start it again with the same command.",
+                "\(peer.name) and \(witness.node) have data of different bootstraps or restores, and "
+                    + "exchange no messages. Stop the node with the wrong data, move its data directory "
+                    + "aside, and start it again with the same command.",
                 on: [peer.name], since: since, facts, effect: risk,
                 next: "parley doctor --endpoints \(peer.url)")
         }

@@ -6,7 +6,7 @@ import Replication
 public enum OutOfService: Sendable, Equatable {
     /// Its state differed from the majority's at this log index.
     case diverged(at: LogIndex)
-    /// Most voters, or their leader, have another history. This reason alone ends by itself, when they no longer have.
+    /// Most voters, or their leader, have another history. This is the only reason that can end by itself.
     case foreignHistory
     /// It is the only voter of its history, and a cluster with another history counts it as a member.
     case claimedByOtherHistory

@@ -115,6 +115,8 @@ public enum RowKind: UInt8, Sendable {
     case quota = 58
     /// Which history the state belongs to; one row.
     case history = 59
+    /// The revision at which a restored history began; one row.
+    case firstRevision = 49
     /// What came of a request with an idempotency key, by principal and key.
     case outcome = 40
     /// A request that was cancelled before it came, by its id.

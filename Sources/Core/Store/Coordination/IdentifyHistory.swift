@@ -33,6 +33,7 @@ package struct IdentifyHistory: Action {
         guard state.history.id == nil else { return state.history }
         if state.history.isPendingRestore, !isPlanted(.restoreRepeatsNumbers) {
             state.advanceCounters(to: firstCounter(after:))
+            state.coordination.set(RowKey(.firstRevision), state.revision)
         }
         state.setHistory(HistoryStamp(origin: state.history.origin, id: id, since: state.appliedIndex))
         return state.history

@@ -60,6 +60,12 @@ extension Keyspace {
         setHistory(HistoryStamp(origin: max(1, digest)))
     }
 
+    /// The revision at which this history began if it was restored, else zero. Smaller ones are those of
+    /// other histories, in which a key may have had any value.
+    public var firstRevision: Revision {
+        history.origin == nil ? .zero : coordination.only(.firstRevision, or: Revision.zero) ?? .zero
+    }
+
     mutating func setHistory(_ stamp: HistoryStamp) {
         coordination.set(RowKey(.history), stamp)
         history = stamp

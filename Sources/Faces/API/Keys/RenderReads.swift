@@ -151,7 +151,9 @@ extension NativeAPI {
     private func isNews(_ row: Row?, _ query: KeyQuery, keyspace: borrowing Keyspace) -> Bool {
         if let tags = query.ifNoneMatch { return !tags.contains(row?.modRevision) }
         guard let after = query.after else { return true }
-        if let row { return row.modRevision > after }
+        if let row {
+            return row.modRevision > after || (row.modRevision < after && after < keyspace.firstRevision)
+        }
         // The key is absent. That is news if it was deleted after `after`; if the history since then is gone,
         // nobody can tell, and the client is better told. After revision 0 nothing can have been deleted that
         // the client knew: it waits for the key to be made.

@@ -15,8 +15,8 @@ extension Serve {
         @Option(
             help: ArgumentHelp(
                 "If the data directory is empty, join the cluster of these nodes, or rejoin it as the member "
-                    + "of this name. The others reach this node at its URL in --cluster, else at --advertise, "
-                    + "else where it listens.",
+                    + "of this name. The others reach this node at its URL in --cluster, else at "
+                    + "--advertise, else where it listens.",
                 valueName: "url,…"))
         var join: String?
 

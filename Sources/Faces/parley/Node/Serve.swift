@@ -68,8 +68,8 @@ struct Serve: ParsableCommand {
 
         @Option(
             help: ArgumentHelp(
-                "The members at the cluster's first start. If they run a cluster already, a node with an empty "
-                    + "data directory joins it. (default: this node alone)",
+                "The members at the cluster's first start. If they run a cluster already, a node with an "
+                    + "empty data directory joins it. (default: this node alone)",
                 valueName: "name=url,…"))
         var cluster: String?
 

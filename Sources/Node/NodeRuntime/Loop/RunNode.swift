@@ -73,6 +73,10 @@ private func start(
         guard let held = try listener.run(&server, &poller) else { return .interrupted }
         inbound = held
     }
+    try starting {
+        try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
+        try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
+    }
     let seed = Entropy.seed()
     let opened = try open(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
     let roster = opened.roster
@@ -185,14 +189,7 @@ private func run(
     seed: UInt64, _ report: @escaping @Sendable (NodeNews) -> Void
 ) throws -> NodeExit? {
     let mailbox = try Mailbox<NodeInput>(capacity: 65_536)
-    let inbound = listening.inbound
-    let signals = listening.signals
-    let server = listening.server
-    let socket = listening.socket
-    let poller = listening.poller
-    try poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
-    try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
-    try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
+    try listening.poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
     let disk = try Mailbox<LogCommand>(capacity: 65_536)
     let checkpoints = try Mailbox<CheckpointCommand>(capacity: 4_096)
     let longReads = try Mailbox<LongRead?>(capacity: 256)
@@ -227,13 +224,14 @@ private func run(
     let addresses = try findAddresses(of: roster.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
     let loop = NodeLoop(
-        configuration: configuration, roster: roster, gate: gate, poller: poller, signals: signals,
-        server: server, socket: socket, mailbox: mailbox, disk: disk, checkpoints: checkpoints,
+        configuration: configuration, roster: roster, gate: gate, poller: listening.poller,
+        signals: listening.signals, server: listening.server, socket: listening.socket, mailbox: mailbox,
+        disk: disk, checkpoints: checkpoints,
         longReads: longReads, passwords: passwords, backups: backups, peers: peers, addresses: addresses,
         auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
         seed: seed, report: report)
     (loop.secrets, loop.secretFiles) = (secrets, secretFiles)
-    loop.inbound = inbound
+    loop.inbound = listening.inbound
     let discoveryThread = try watchForCluster(discovery, beside: loop)
     loop.backupClock?.writer = BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0)
     do throws(SystemError) {
