@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test func `what is due comes in the order of time, then of arrival`() {
-        var queue = EventQueue()
+        var queue = EventQueue<Due>()
         var random = SeededGenerator(seed: 7)
         var expected: [(time: Int64, number: Int)] = []
         for number in 0..<2000 {

@@ -8,7 +8,7 @@ import Testing
 @Suite struct LaboratoryTests {
     /// `parley` knows the options without the simulator: what it takes must be what there is.
     @Test func `names on the command line are those of the simulator`() {
-        #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue))
+        #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + ["lifecycle"])
         #expect(OrderName.allCases.map(\.rawValue) == SmallScope.Order.allCases.map(\.rawValue))
         #expect(StartName.allCases.map(\.rawValue) == SmallScope.Start.allCases.map(\.rawValue))
     }
@@ -17,6 +17,7 @@ import Testing
         (["check", "--endpoints", "a:b"], "--endpoints"),
         (["check", "--history", "/no/such/file"], "/no/such/file"),
         (["explore", "--scope", "nowhere"], "nowhere"), (["explore", "--nodes", "9"], "nodes"),
+        (["simulate", "--profile", "lifecycle", "--nodes", "3"], "--nodes"),
         (["simulate", "--reduce", "everything"], "--reduce"), (["simulate", "--plant", "tree"], "--plant"),
     ])
     func `what only the laboratory can tell is wrong usage too`(arguments: [String], name: String) {

@@ -18,7 +18,8 @@ package struct SimulateOptions: ParsableArguments {
 
             Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members \
             (who come and go), scarce (thin lines, little memory), wide (50 voters), \
-            long (5 nodes, 24 h, few faults).
+            long (5 nodes, 24 h, few faults), lifecycle (bootstraps, joins, replacements, lost \
+            disks and restores, so that several histories meet).
 
             Exit code 1 if any run fails; each is told with the command that runs it again, \
             its last steps, and a smaller run that fails in the same way.
@@ -52,7 +53,7 @@ package struct SimulateOptions: ParsableArguments {
     }
 
     package struct Clusters: ParsableArguments {
-        @Option(help: ArgumentHelp("lite, std, members, scarce, wide or long.", valueName: "name"))
+        @Option(help: ArgumentHelp("lite, std, members, scarce, wide, long or lifecycle.", valueName: "name"))
         package var profile = ProfileName.std
 
         @Option(
@@ -93,5 +94,5 @@ package struct SimulateOptions: ParsableArguments {
 
 /// A profile of the simulator, by its name.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
-    case lite, std, members, scarce, wide, long
+    case lite, std, members, scarce, wide, long, lifecycle
 }

@@ -80,8 +80,8 @@ enum Due: Sendable {
 }
 
 /// What is due, earliest first; what is due at the same moment comes in the order in which it was put in.
-struct EventQueue: Sendable {
-    private struct Entry: Sendable {
+struct EventQueue<Due> {
+    private struct Entry {
         var time: Int64
         var order: UInt64
         var due: Due

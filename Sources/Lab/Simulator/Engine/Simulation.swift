@@ -28,7 +28,7 @@ public final class Simulation {
     public internal(set) var core: [Int] = []
 
     var time: Int64 = 0
-    var queue = EventQueue()
+    var queue = EventQueue<Due>()
     var network: Network
     var clients: [SimulatedClient] = []
     var observers: [any Observer]

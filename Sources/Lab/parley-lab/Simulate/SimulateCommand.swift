@@ -21,8 +21,11 @@ struct SimulateCommand: ParsableCommand {
     func run() throws {
         let reduction = try reduction()
         try plant()
+        if clusters.profile == .lifecycle, clusters.nodes != nil || clusters.reduce != nil || failures.marks {
+            throw CommandFailure.usage("--nodes, --reduce and --marks don't apply to the lifecycle profile")
+        }
         let trial = SimulateTrial(
-            profile: Profile(clusters.profile), nodes: clusters.nodes, reduction: reduction,
+            name: clusters.profile, nodes: clusters.nodes, reduction: reduction,
             plant: clusters.plant)
         if failures.worker {
             return SimulateWorker(trial: trial, countsMarks: failures.marks).run(
@@ -61,7 +64,8 @@ struct SimulateCommand: ParsableCommand {
 }
 
 extension Profile {
-    init(_ name: ProfileName) {
+    /// Nil for `lifecycle`, which has an engine of its own.
+    init?(_ name: ProfileName) {
         switch name {
         case .lite: self = .lite
         case .std: self = .std
@@ -69,24 +73,28 @@ extension Profile {
         case .scarce: self = .scarce
         case .wide: self = .wide
         case .long: self = .long
+        case .lifecycle: return nil
         }
     }
 }
 
 /// What is run for each seed.
 struct SimulateTrial {
-    var profile: Profile
+    var name: ProfileName
     var nodes: Int?
     var reduction: Reduction
     var plant: String?
 
-    func plan(_ seed: UInt64) -> Plan {
-        Plan(seed: seed, profile: profile, nodes: nodes, reduction: reduction)
+    /// Nil for the lifecycle profile, as is its plan.
+    var profile: Profile? { Profile(name) }
+
+    func plan(_ seed: UInt64) -> Plan? {
+        profile.map { Plan(seed: seed, profile: $0, nodes: nodes, reduction: reduction) }
     }
 
     /// The arguments that mean this trial.
     var arguments: [String] {
-        var words = ["--profile", profile.rawValue]
+        var words = ["--profile", name.rawValue]
         if let nodes { words += ["--nodes", "\(nodes)"] }
         if !reduction.isEmpty { words += ["--reduce", reduction.description] }
         if let plant { words += ["--plant", plant] }

@@ -1,5 +1,6 @@
 // Many seeds, shared among processes: the parent hands out batches, counts, and tells of failures.
 
+import Commands
 import Console
 import Platform
 import Primitives
@@ -69,7 +70,7 @@ struct SimulateMany: ~Copyable {
     mutating func run() throws(CommandFailure) -> Bool {
         let many = count == .max ? "seeds" : "\(count) seeds"
         Terminal.line(
-            "\(many) from \(hex(first)) on, profile \(trial.profile.rawValue), \(workers.count) processes")
+            "\(many) from \(hex(first)) on, profile \(trial.name.rawValue), \(workers.count) processes")
         var ready: [Poller.Ready] = []
         while true {
             if Clock.now() >= deadline { isStopping = true }
@@ -223,13 +224,21 @@ struct SimulateMany: ~Copyable {
         Terminal.line("faults: " + total.faults.map { "\($0.kind) \($0.count)" }.joined(separator: ", "))
         if !toRepeat.isEmpty { Terminal.line("\(toRepeat.count) seeds were run twice and compared") }
         Terminal.line("hash of all: \(hexadecimal(hashes, digits: 16))")
-        if showsMarks { for line in marks.report(for: trial.profile) { Terminal.line(line) } }
+        guard showsMarks, let profile = trial.profile else { return }
+        for line in marks.report(for: profile) { Terminal.line(line) }
     }
 
     /// Whether each rare state was seen, if they were counted over runs enough.
     private func hasSeenEnough() -> Bool {
+        guard let profile = trial.profile else {
+            let missing = LifecycleSituation.missing(in: total)
+            for situation in missing {
+                Terminal.line("failed: \(situation) never occurred in \(total.runs) runs")
+            }
+            return missing.isEmpty
+        }
         guard showsMarks else { return true }
-        let rare = marks.shortfall(in: trial.profile)
+        let rare = marks.shortfall(in: profile)
         for mark in rare {
             Terminal.line("failed: rare state \(mark) seen \(marks[mark]) times in \(marks.total) runs")
         }

@@ -11,7 +11,7 @@ struct SimulateOne {
 
     /// Runs it. False if it fails.
     func run(trace: Bool) throws(CommandFailure) -> Bool {
-        let plan = trial.plan(seed)
+        guard let plan = trial.plan(seed) else { return runLifecycle(trace: trace) }
         for line in plan.description { Terminal.line(line) }
         if trace {
             Terminal.line()
@@ -42,6 +42,16 @@ struct SimulateOne {
         }
         return false
     }
+
+    private func runLifecycle(trace: Bool) -> Bool {
+        var lines: [String] = []
+        let result = LifecycleSimulation(seed: seed) { trace ? Terminal.line($0) : lines.append($0) }.run()
+        if result.violation != nil { for line in lines { Terminal.line(line) } }
+        Terminal.line(result.statistics.faults.map { "\($0.kind) \($0.count)" }.joined(separator: ", "))
+        Terminal.line("trace hash \(result.hash)")
+        Terminal.line(result.violation.map { "failed at \(secondsText(result.at)) s: \($0)" } ?? "passed")
+        return result.violation == nil
+    }
 }
 
 /// As in `12.345`.
@@ -62,8 +72,7 @@ struct SimulateReport {
 
     func tell(invariant: String, at: Instant?) throws(CommandFailure) {
         var smaller = trial
-        if tries > 0 {
-            let plan = trial.plan(seed)
+        if tries > 0, let plan = trial.plan(seed) {
             var minimizer = Minimizer(plan: plan, invariant: invariant, limit: tries) { reduction in
                 var reduced = trial
                 reduced.reduction = reduction
@@ -74,11 +83,11 @@ struct SimulateReport {
             Terminal.line()
             Terminal.line("the smallest run found in \(minimizer.tries) tries that fails in the same way:")
             Terminal.line("  " + smaller.command(seed))
-            for line in smaller.plan(seed).description { Terminal.line("  " + line) }
+            for line in smaller.plan(seed)?.description ?? [] { Terminal.line("  " + line) }
         }
         Terminal.line()
         Terminal.line("its last steps:")
-        for line in TraceLines.legend { Terminal.line("  " + line) }
+        for line in TraceLines.legend where trial.profile != nil { Terminal.line("  " + line) }
         for line in Self.lastLines(smaller, seed) { Terminal.line("  " + line) }
     }
 

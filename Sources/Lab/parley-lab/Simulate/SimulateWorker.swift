@@ -65,8 +65,13 @@ struct SimulateWorker {
         for number in 0..<UInt64(max(0, count)) {
             let seed = first &+ number
             say(.begins(seed: seed))
+            guard let plan = trial.plan(seed) else {
+                let result = LifecycleSimulation(seed: seed).run()
+                report(seed, result.violation, at: result.at, result.hash, result.statistics)
+                continue
+            }
             let chronicler = Chronicler(seed: seed, checks: true, counts: countsMarks)
-            let outcome = Simulation(plan: trial.plan(seed), observers: [chronicler]).run()
+            let outcome = Simulation(plan: plan, observers: [chronicler]).run()
             if countsMarks {
                 marks.merge(chronicler.marks)
                 if number % 64 == 63 {
@@ -74,16 +79,19 @@ struct SimulateWorker {
                     marks = MarkCounts()
                 }
             }
-            if let violation = outcome.violation {
-                say(
-                    .failed(
-                        seed: seed, at: outcome.at, outcome.hash, outcome.statistics,
-                        invariant: violation.invariant, details: violation.details))
-            } else {
-                say(.passed(seed: seed, outcome.hash, outcome.statistics))
-            }
+            report(seed, outcome.violation, at: outcome.at, outcome.hash, outcome.statistics)
         }
         if countsMarks { say(.marks(marks)) }
+    }
+
+    private func report(
+        _ seed: UInt64, _ violation: Violation?, at: Instant, _ hash: TraceHash, _ statistics: Statistics
+    ) {
+        guard let violation else { return say(.passed(seed: seed, hash, statistics)) }
+        say(
+            .failed(
+                seed: seed, at: at, hash, statistics, invariant: violation.invariant,
+                details: violation.details))
     }
 
     /// Writes a line, all of it: the pipe may be full, and does not wait by itself.

@@ -1,0 +1,104 @@
+// A small workload that obtains every kind of number.
+
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+extension LifecycleSimulation {
+    /// Sends a request to some node, and schedules the next one.
+    func sendClientRequests() {
+        after(random.span(.milliseconds(5), .milliseconds(300))) { self.sendClientRequests() }
+        guard let process = random.pick(machines).process ?? processes.first, process.isServing else {
+            return
+        }
+        statistics.operations += 1
+        guard random.chance(150_000) else { return write(drawOperation(), at: process) { _ in } }
+        lastToken += 1
+        process.reads[lastToken] = ledger.acknowledgedRevision(in: process.stamp)
+        deliver(.read(token: lastToken, deadline: now + .seconds(2)), to: process)
+    }
+
+    private func drawOperation() -> Store.Operation {
+        switch random.below(12) {
+        case 0...2:
+            let lock = SeatName(.lock, "lock\(random.below(3))")
+            return .coordinate(.seat(.acquire(SeatRequest(lock, owner: "c\(lastToken)", timeToLive: 500))))
+        case 3: return .coordinate(.lease(.grant(LeaseTerms(id: nil, timeToLive: 500, end: .delete))))
+        case 4: return .coordinate(.task(.add(NewTask(kind: "a", payload: []))))
+        case 5: return .coordinate(.task(.claim(worker: "w\(lastToken)", kinds: [], maximum: 1)))
+        case 6: return .act(Enqueue { $0.queue = "q" })
+        case 7: return .act(ReceiveMessages { ($0.queue, $0.visibility) = ("q", 1_000) })
+        default: return drawPut()
+        }
+    }
+
+    func drawPut() -> Store.Operation {
+        .put(
+            key: Array("k\(random.below(4))".utf8), value: Array("\(lastToken)".utf8), guard: nil,
+            returnPrevious: false)
+    }
+
+    func makeWrite(_ operation: Store.Operation, _ process: NodeProcess) -> Write {
+        lastToken += 1
+        let id = RequestID(high: UInt64(wall(process.machine).milliseconds) << 16, low: random.next())
+        return Write(token: lastToken, requestID: id, operation: operation, deadline: now + .seconds(2))
+    }
+
+    /// Submits a write. `completion` gets nil if it was rejected or its outcome is unknown.
+    func write(
+        _ operation: Store.Operation, at process: NodeProcess, completion: @escaping (Outcome?) -> Void
+    ) {
+        let request = makeWrite(operation, process)
+        process.writes[request.token] = completion
+        deliver(.write(request), to: process)
+    }
+
+    func respond(_ effect: ReplicaEffect, _ process: NodeProcess) {
+        switch effect {
+        case .answered(let token, _, let outcome):
+            guard let completion = process.writes.removeValue(forKey: token) else { return }
+            guard process.node.outOfService == nil else { return completion(nil) }
+            statistics.answered += 1
+            for (kind, value) in numbers(in: outcome) {
+                fail(ledger.checkNumber(value, kind, in: process.stamp))
+                if kind == .fencingToken, process.stamp.origin != nil {
+                    statistics.count(LifecycleSituation.restoredHistoryServes.rawValue)
+                }
+            }
+            completion(outcome)
+        case .refused(let token, _, let refusal):
+            guard let completion = process.writes.removeValue(forKey: token) else { return }
+            if refusal.isDefinite { statistics.refused += 1 } else { statistics.unknown += 1 }
+            completion(nil)
+        case .readable(let token):
+            guard let least = process.reads.removeValue(forKey: token), process.isServing else { return }
+            statistics.answered += 1
+            guard process.node.replica.keyspace.revision < least else { return }
+            fail(Violation(invariant: "H4", details: "a read at \(process.summary) misses revision \(least)"))
+        case .readRefused(let token, _):
+            if process.reads.removeValue(forKey: token) != nil { statistics.refused += 1 }
+        case .transition(let transition) where transition.to == .leader:
+            statistics.elections += 1
+            trace("\(process.summary) leads")
+        default: break
+        }
+    }
+
+    private func numbers(in outcome: Outcome) -> [(HistoryLedger.NumberKind, UInt64)] {
+        switch outcome {
+        case .put(let put): return [(.revision, put.revision.rawValue)]
+        case .coordinated(.seat(.granted(let grant))): return [(.fencingToken, grant.token)]
+        case .coordinated(.lease(.granted(let lease))):
+            // An id that can't be parsed violates N3.
+            return [(.lease, UInt64(lease.id.dropFirst(2), radix: 36) ?? .max)]
+        case .coordinated(.task(.added(let id, _, _))): return [(.task, id.number)]
+        case .coordinated(.task(.claimed(let tasks))): return tasks.map { (.claim, $0.token) }
+        default:
+            if let message = outcome.given(EnqueuedMessage.self) { return [(.message, message.id.number)] }
+            let received = outcome.given(ReceivedMessages.self)?.items ?? []
+            return received.compactMap(\.receipt).map { (.receipt, $0.number) }
+        }
+    }
+}

@@ -1,0 +1,173 @@
+// Requests between nodes, with the checks that the server makes before a node sees them.
+
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+import Wire
+
+/// The links between the machines.
+struct LifecycleNetwork {
+    var lossPerMillion = 0
+    var maxDelay = Instant.Span.milliseconds(1)
+    /// The machines on one side of the partition, as bits.
+    var partition = 0
+
+    func connects(_ a: LifecycleMachine, _ b: LifecycleMachine) -> Bool {
+        (partition >> a.index) & 1 == (partition >> b.index) & 1
+    }
+}
+
+/// An HTTP request from one node to another.
+struct PeerCall {
+    /// Why a node has rejected a request.
+    enum Rejection { case foreignHistory, removed, other }
+
+    let sender: NodeProcess
+    /// The member that is meant. Another one may be running at its address.
+    let peer: NodeID
+    /// Reports a failure to the sender; the argument says whether the request may have arrived.
+    let failed: (Bool) -> Void
+}
+
+extension LifecycleSimulation {
+    /// The machine at which a node expects a peer.
+    func address(of peer: NodeID, for process: NodeProcess) -> LifecycleMachine? {
+        if let member = process.node.replica.keyspace.memberList.all.first(where: { $0.id == peer }) {
+            return machines.first { $0.url == member.url }
+        }
+        return (process.peerMachines[peer] ?? founderIDs.firstIndex(of: peer)).map { machines[$0] }
+    }
+
+    /// How long a packet takes; nil if it is lost.
+    private func delay(from a: LifecycleMachine, to b: LifecycleMachine) -> Instant.Span? {
+        guard network.connects(a, b), !random.chance(network.lossPerMillion) else { return nil }
+        let isLate = random.chance(network.lossPerMillion)
+        return random.magnitude(.microseconds(100), isLate ? .milliseconds(900) : network.maxDelay)
+    }
+
+    func abort(_ call: PeerCall, reached: Bool, after delay: Instant.Span = .milliseconds(1)) {
+        after(delay, in: call.sender) { call.failed(reached) }
+    }
+
+    private func send(_ call: PeerCall, arrive: @escaping (NodeProcess) -> Void) {
+        statistics.posts += 1
+        guard let target = address(of: call.peer, for: call.sender) else {
+            return abort(call, reached: false)
+        }
+        guard let delay = delay(from: call.sender.machine, to: target) else {
+            return abort(call, reached: true, after: .seconds(1))
+        }
+        after(delay) {
+            guard let receiver = target.process else { return self.abort(call, reached: false) }
+            guard receiver.id == call.peer else { return self.reject(call, .other, by: receiver) }
+            arrive(receiver)
+        }
+    }
+
+    private func reply(to call: PeerCall, from receiver: NodeProcess, arrive: @escaping () -> Void) {
+        guard let delay = delay(from: receiver.machine, to: call.sender.machine) else {
+            return abort(call, reached: true, after: .seconds(1))
+        }
+        after(delay, in: call.sender, arrive)
+    }
+
+    private func reject(_ call: PeerCall, _ reason: PeerCall.Rejection, by receiver: NodeProcess) {
+        reply(to: call, from: receiver) {
+            let sender = call.sender
+            if reason == .foreignHistory { sender.node.noteForeignHistory(of: call.peer) }
+            if reason == .removed, !sender.node.isRemoved {
+                self.trace("\(sender.summary) is told by \(receiver.summary) that it was removed")
+                sender.node.leave(as: call.peer, at: self.now, wall: self.wall(sender.machine))
+            }
+            call.failed(true)
+        }
+        if reason == .foreignHistory { turn(receiver) }
+    }
+
+    private func decode(_ bytes: [UInt8]) -> Envelope? {
+        statistics.bytes += bytes.count
+        let envelope = try? Envelope(decoding: bytes)
+        if envelope == nil { fail(Violation(invariant: "wire", details: "a batch can't be decoded")) }
+        return envelope
+    }
+
+    // MARK: Batches
+
+    func post(_ envelope: Envelope, from sender: NodeProcess) {
+        let (bytes, peer, batch) = (envelope.encode(), envelope.to, envelope.batch)
+        let call = PeerCall(sender: sender, peer: peer) { reached in
+            self.deliver(.peerFailed(peer, batch: batch, reached: reached), to: sender)
+        }
+        send(call) { receiver in
+            guard let envelope = self.decode(bytes) else { return }
+            if receiver.node.rejectsHistory(of: envelope) {
+                return self.reject(call, .foreignHistory, by: receiver)
+            }
+            guard receiver.node.linkPlace(sender.id) != nil || receiver.node.meet(sender.id) else {
+                return self.reject(call, sender.id == receiver.id ? .other : .removed, by: receiver)
+            }
+            receiver.peerMachines[sender.id] = sender.machine.index
+            self.lastToken += 1
+            receiver.held[self.lastToken] = (call, batch)
+            self.deliver(
+                .peerRequest(PeerRequestID(self.lastToken), envelope, wantsJSON: false), to: receiver)
+        }
+    }
+
+    func answer(_ request: PeerRequestID, with envelope: Envelope, from receiver: NodeProcess) {
+        guard let (call, batch) = receiver.held.removeValue(forKey: request.rawValue) else { return }
+        let bytes = envelope.messages.isEmpty ? nil : envelope.encode()
+        reply(to: call, from: receiver) {
+            self.deliver(.peerAnswered(call.peer, batch: batch, bytes.flatMap(self.decode)), to: call.sender)
+        }
+    }
+
+    // MARK: The question of a node that has just started
+
+    func askStanding(_ peer: NodeID, _ number: UInt64, from sender: NodeProcess) {
+        func receive(_ testimony: Testimony?) {
+            let news = sender.entitlement.take(
+                testimony, to: number, from: peer, &sender.node, at: now, wall: wall(sender.machine))
+            if let news { trace("\(sender.summary) \(news) after asking member \(peer)") }
+            turn(sender)
+        }
+        let stamp = sender.stamp
+        let call = PeerCall(sender: sender, peer: peer) { _ in receive(nil) }
+        send(call) { receiver in
+            if receiver.node.rejects(stamp, of: sender.id) {
+                return self.reject(call, .foreignHistory, by: receiver)
+            }
+            if receiver.node.replica.hasRemoved(sender.id) {
+                return self.reject(call, .removed, by: receiver)
+            }
+            guard receiver.node.linkPlace(sender.id) != nil else {
+                return self.reject(call, .other, by: receiver)
+            }
+            let bytes = receiver.entitlement.testimony(of: receiver.node, for: sender.id).encode()
+            self.reply(to: call, from: receiver) { receive(Testimony(decoding: bytes)) }
+        }
+    }
+
+    // MARK: Snapshots
+
+    func fetch(_ id: UInt64, _ reference: SnapshotReference, from source: NodeID, for sender: NodeProcess) {
+        let call = PeerCall(sender: sender, peer: source) { _ in
+            self.deliver(.fetchFailed(id: id), to: sender)
+        }
+        send(call) { receiver in
+            var reports: [CheckpointReport] = []
+            // States are small enough for one part.
+            let command = CheckpointCommand.serve(
+                PeerRequestID(0), reference.position, offset: 0, count: 1 << 20)
+            _ = receiver.checkpoints.keeper.take([command], at: self.now, into: &reports)
+            guard receiver.node.outOfService == nil, case .part(_, _, let bytes?, _)? = reports.first else {
+                return self.reject(call, .other, by: receiver)
+            }
+            self.reply(to: call, from: receiver) {
+                self.deliver(.fetched(id: id, offset: 0, bytes: bytes, isLast: true), to: sender)
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+// The end of a run, with the liveness invariants: the network heals, the nodes sort themselves out, and the
+// operator follows their advice until one cluster serves on all machines.
+
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+extension LifecycleSimulation {
+    func heal() {
+        trace("the network heals")
+        (isHealed, network.partition, network.lossPerMillion) = (true, 0, 0)
+        // A bootstrap gets its identity only while all founders run.
+        let needsFounders = machines.contains(where: \.directory.isAnonymous)
+        for machine in machines where machine.isInUse || (needsFounders && machine.index < founders.count) {
+            start(machine)
+        }
+        after(.milliseconds(1_500)) { self.wait(until: self.serviceViolation, then: self.repair) }
+    }
+
+    /// Polls `check` until it finds nothing; fails with its last finding after 20 s.
+    private func wait(
+        until check: @escaping () -> Violation?, tries: Int = 80, then next: @escaping () -> Void
+    ) {
+        guard let violation = check() else { return next() }
+        guard tries > 0 else { return fail(violation) }
+        after(.milliseconds(250)) { self.wait(until: check, tries: tries - 1, then: next) }
+    }
+
+    /// The process that runs as the given member at that member's address.
+    private func member(_ id: NodeID, of process: NodeProcess) -> NodeProcess? {
+        let found = id == process.id ? process : address(of: id, for: process)?.process
+        return found?.id == id ? found : nil
+    }
+
+    /// Whether the node has the newest log of its history, and a quorum of its voters can vote for it.
+    private func hasHealthyMajority(_ process: NodeProcess) -> Bool {
+        let (raft, stamp) = (process.node.replica.raft, process.stamp)
+        func canVote(_ other: NodeProcess) -> Bool {
+            other.stamp == stamp && other.directory.marker == nil && !other.node.isRemoved
+                && !other.node.replica.raft.abstains
+        }
+        // A restored member waits for a leader if another member of the restore is further.
+        let relatives = processes.filter {
+            stamp.id == nil ? $0.stamp.origin == stamp.origin : $0.stamp == stamp
+        }
+        return canVote(process) && raft.configuration.isVoter(process.id)
+            && relatives.allSatisfy {
+                raft.lastPosition.isAtLeastAsUpToDate(as: $0.node.replica.raft.lastPosition)
+            }
+            && raft.configuration.quorum.isReached { member($0, of: process).map(canVote) ?? false }
+    }
+
+    private var leaders: [NodeProcess] {
+        processes.filter { $0.isLeader && $0.node.replica.raft.isReady && $0.stamp.id != nil }
+    }
+
+    /// H5: a healthy majority has a leader and serves. H6: a member with another history does not.
+    private func serviceViolation() -> Violation? {
+        let leaders = leaders
+        for process in processes
+        where hasHealthyMajority(process) && !leaders.contains(where: { $0.stamp == process.stamp }) {
+            return Violation(invariant: "H5", details: "the majority of \(process.summary) has no leader")
+        }
+        for leader in leaders {
+            for id in leader.node.replica.raft.configuration.members {
+                guard let other = member(id, of: leader), other.directory.marker == nil else { continue }
+                if other.stamp == leader.stamp {
+                    guard other.node.outOfService != nil else { continue }
+                    return Violation(invariant: "H5", details: "\(other.summary) has its leader's history")
+                }
+                let isForeign =
+                    other.stamp.id != nil
+                    || (other.stamp.origin ?? leader.stamp.origin) != leader.stamp.origin
+                // Two clusters that both have a quorum can't know which of them is wanted.
+                guard isForeign, other.isServing, !leaders.contains(where: { $0.stamp == other.stamp }) else {
+                    continue
+                }
+                return Violation(invariant: "H6", details: "\(other.summary) serves beside \(leader.summary)")
+            }
+        }
+        return nil
+    }
+
+    /// Keeps one history that has a quorum, or else begins a new one.
+    private func repair() {
+        let candidates = leaders.filter(hasHealthyMajority)
+        if !candidates.isEmpty {
+            let kept = random.pick(candidates).stamp
+            trace("the operator keeps history \(kept)")
+            for machine in machines where machine.isInUse && machine.directory.stamp != kept {
+                // A member of the same restore must catch up without help, unless it says otherwise.
+                let isRelated = machine.directory.stamp == HistoryStamp(origin: kept.origin)
+                if !isRelated || machine.process == nil { applyRemedy(machine) }
+            }
+        } else {
+            record(.disasterRecovery)
+            for machine in machines { moveDirectoryAside(machine) }
+            for machine in founders where !backups.isEmpty { restoreMember(machine, from: backups.count - 1) }
+            for machine in machines where machine.isInUse || machine.index < founders.count { start(machine) }
+        }
+        for machine in machines { machine.replaces = nil }
+        wait(until: convergenceViolation, then: verifyProgress)
+    }
+
+    /// H7: all machines become voters of one history. Meanwhile the operator does what their messages say.
+    private func convergenceViolation() -> Violation? {
+        guard let leader = leaders.first else { return Violation(invariant: "H7", details: "no node leads") }
+        let list = leader.node.replica.keyspace.memberList
+        var waiting: LifecycleMachine?
+        for machine in machines where machine.isInUse || list.member(named: machine.name) != nil {
+            guard let process = machine.process else {
+                if !machine.isInUse { start(machine) }
+                waiting = machine
+                continue
+            }
+            if !process.isServing || list.hasRemoved(process.id) { applyRemedy(machine) }
+            let isVoter =
+                process.isAlive && process.stamp == leader.stamp && !process.node.replica.raft.abstains
+                && leader.node.replica.configuration.isVoter(process.id)
+            if !isVoter { waiting = machine }
+        }
+        return waiting.map {
+            Violation(
+                invariant: "H7", details: "\($0.process?.summary ?? $0.name) is no voter of \(leader.summary)"
+            )
+        }
+    }
+
+    /// H7: a write through each node succeeds.
+    private func verifyProgress() {
+        var pending = processes
+        func check() -> Violation? {
+            for process in pending {
+                write(drawPut(), at: process) { outcome in
+                    if case .put? = outcome { pending.removeAll { $0 === process } }
+                }
+            }
+            return pending.first.map { Violation(invariant: "H7", details: "\($0.summary) commits no write") }
+        }
+        wait(until: check) { self.isOver = true }
+    }
+}

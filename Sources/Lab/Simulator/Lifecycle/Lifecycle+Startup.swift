@@ -1,0 +1,143 @@
+// What `parley serve` does before its event loop runs, and how a process ends.
+
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WAL
+
+extension LifecycleSimulation {
+    /// The same in every history of a run, so that only the history stamp separates them.
+    static let cluster = ClusterID(0x11fe)
+
+    var founderIDs: [NodeID] { founders.map { NodeID(UInt64($0.index + 1)) } }
+
+    func start(_ machine: LifecycleMachine, after delay: Instant.Span = .milliseconds(10)) {
+        guard machine.process == nil else { return }
+        machine.isInUse = true
+        machine.generation += 1
+        retryStart(machine, after: delay, admitted: nil)
+    }
+
+    private func retryStart(_ machine: LifecycleMachine, after delay: Instant.Span, admitted: NodeID?) {
+        let generation = machine.generation
+        after(delay) {
+            guard machine.generation == generation else { return }
+            guard machine.directory.owner == nil else { return self.launch(machine) }
+            self.discover(machine, admitted: admitted)
+        }
+    }
+
+    /// A node with an empty directory looks for a running cluster. `admitted` is the id that it got by joining.
+    private func discover(_ machine: LifecycleMachine, admitted: NodeID?) {
+        let heard = processes.filter {
+            network.connects(machine, $0.machine) && $0.isServing
+                && $0.node.replica.keyspace.memberList.version > 0
+        }
+        let sources = heard.filter { $0.node.replica.raft.leader != nil }
+        guard !sources.isEmpty else {
+            guard machine.index < founders.count, founders.count > 1 || heard.isEmpty else {
+                return retryStart(machine, after: .milliseconds(300), admitted: admitted)
+            }
+            return launch(machine)
+        }
+        let source = random.pick(sources)
+        let keyspace = source.node.replica.keyspace
+        guard machine.replaces == nil, let member = keyspace.memberList.member(named: machine.name) else {
+            return requestAdmission(of: machine, at: source)
+        }
+        // A founder under its first id needs no checkpoint: the others tell it that it has lost a disk.
+        if founders.count > 1, founderIDs.contains(member.id) { return launch(machine) }
+        let isNew = member.id == admitted
+        record(isNew ? .join : .rejoinFromCheckpoint, machine)
+        fill(machine, as: member.id, with: keyspace, source.node.replica.configuration, hasVote: isNew)
+        retryStart(machine, after: random.magnitude(.milliseconds(1), .milliseconds(500)), admitted: nil)
+    }
+
+    private func requestAdmission(of machine: LifecycleMachine, at source: NodeProcess) {
+        var wishes = [MemberWish { ($0.name, $0.presence, $0.url) = (machine.name, .new, machine.url) }]
+        if let old = machine.replaces {
+            wishes.insert(MemberWish { ($0.name, $0.presence, $0.part) = (old, .known, .leaver) }, at: 0)
+        }
+        let (generation, history) = (machine.generation, source.stamp)
+        write(.act(ChangeMembers { $0.wishes = wishes }), at: source) { outcome in
+            guard machine.generation == generation else { return }
+            let member = outcome?.given(ClusterMembers.self)?.member(named: machine.name)
+            if member != nil, machine.replaces != nil { self.record(.replacement, machine) }
+            machine.replaces = nil
+            // The id is new only in the history that has issued it.
+            let isOneHistory = self.processes.allSatisfy { $0.stamp == history }
+            self.retryStart(machine, after: .milliseconds(100), admitted: isOneHistory ? member?.id : nil)
+        }
+    }
+
+    /// Writes a state into the machine's empty directory.
+    func fill(
+        _ machine: LifecycleMachine, as id: NodeID, with keyspace: Keyspace, _ members: Configuration,
+        hasVote: Bool
+    ) {
+        let directory = machine.directory
+        do throws(RestoreError) {
+            try refound(
+                settings(machine, id), with: keyspace,
+                at: LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm), members: members,
+                diskNumber: random.next(), salt: 1, hasVote: hasVote, on: directory.disk)
+        } catch {
+            return fail(Violation(invariant: "V6", details: "\(machine.name) can't store a state: \(error)"))
+        }
+        (directory.owner, directory.stamp, directory.hasDurableEntries) = (id, keyspace.history, true)
+        directory.hasDurableIdentity = keyspace.history != HistoryStamp()
+    }
+
+    private func settings(_ machine: LifecycleMachine, _ id: NodeID) -> RestoreSettings {
+        var settings = RestoreSettings(
+            dataDirectory: DataDirectory.path, nodeName: machine.name, cluster: Self.cluster,
+            voters: founderIDs.contains(id) ? founderIDs : [], options: Raft.Options(id: id))
+        settings.replicaLimits.checkpointLogBytes = checkpointLogBytes
+        settings.logLimits.segmentBytes = 4_096
+        return settings
+    }
+
+    private func launch(_ machine: LifecycleMachine) {
+        let directory = machine.directory
+        let id = directory.owner ?? founderIDs[machine.index]
+        var settings = settings(machine, id)
+        if founders.count > 1 || directory.owner != nil { settings.newDisk = random.next() }
+        directory.owner = id
+        let process: NodeProcess
+        do throws(RestoreError) {
+            let restored = try restore(settings, disk: directory.disk, seed: random.next(), now: now)
+            process = NodeProcess(
+                on: machine, restored, cluster: Self.cluster, founders: founderIDs,
+                incarnation: random.next(),
+                at: now)
+        } catch {
+            return fail(Violation(invariant: "V6", details: "\(machine.name) can't start: \(error)"))
+        }
+        machine.process = process
+        if let reason = directory.marker {
+            process.node.takeOutOfService(reason, at: now, wall: wall(machine))
+        }
+        trace("\(process.summary) starts")
+        turn(process)
+    }
+
+    /// Kills the process or cuts the power, and cancels a pending start.
+    func stop(_ machine: LifecycleMachine) {
+        machine.generation += 1
+        guard let process = machine.process else { return }
+        trace("\(process.summary) stops")
+        let losesPower = random.coin()
+        (process.isAlive, machine.process) = (false, nil)
+        process.directory.disk.crash(using: &random, power: losesPower)
+        for (_, held) in process.held.sorted(by: { $0.key < $1.key }) { abort(held.call, reached: true) }
+        for (_, completion) in process.writes.sorted(by: { $0.key < $1.key }) { completion(nil) }
+        process.forgetRequests()
+        guard !losesPower else { return }
+        for peer in processes
+        where peer.peerMachines[process.id] == machine.index && network.connects(machine, peer.machine) {
+            after(.milliseconds(1), in: peer) { self.deliver(.peerDisconnected(process.id), to: peer) }
+        }
+    }
+}

@@ -1,0 +1,191 @@
+// The event loop of a node, and its disk threads.
+
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WAL
+
+extension LifecycleSimulation {
+    func deliver(_ event: NodeEvent, to process: NodeProcess) {
+        process.node.step(event, at: now, wall: wall(process.machine))
+        turn(process)
+    }
+
+    func turn(_ process: NodeProcess) {
+        let wall = wall(process.machine)
+        if !process.entitlement.isSettled { advanceEntitlement(process, wall) }
+        if process.isLeader, now >= process.proposesAt { proposeSetup(process) }
+        if process.node.deadline <= now { process.node.step(.timeout, at: now, wall: wall) }
+        var effects: [NodeEffect] = []
+        process.node.endTurn(at: now, wall: wall, into: &effects)
+        statistics.turns += 1
+        hash.add(now.nanoseconds ^ Int64(process.machine.index << 8 | effects.count))
+        for effect in effects { perform(effect, process) }
+        checkState(of: process)
+        if process.node.outOfService != process.outOfService { recordServiceChange(of: process) }
+        scheduleWake(process)
+    }
+
+    private func scheduleWake(_ process: NodeProcess) {
+        var deadline = process.node.deadline
+        if !process.entitlement.isSettled {
+            deadline = min(deadline, process.entitlement.deadline(of: process.node))
+        }
+        let due = max(deadline, now + .microseconds(200))
+        guard due < process.wakeAt else { return }
+        process.wakeAt = due
+        after(due - now, in: process) {
+            guard process.wakeAt == due else { return }
+            process.wakeAt = .never
+            self.turn(process)
+        }
+    }
+
+    private func advanceEntitlement(_ process: NodeProcess, _ wall: WallTime) {
+        for (peer, number) in process.entitlement.questions(at: now) {
+            askStanding(peer, number, from: process)
+        }
+        let news = process.entitlement.progress(
+            &process.node, at: now, wall: wall, folder: DataDirectory.path, on: process.directory.disk)
+        if news == .isBack { record(.voteRegained, process.machine) }
+    }
+
+    /// A leader raises the format level once it hears all members, and then records the founders.
+    private func proposeSetup(_ process: NodeProcess) {
+        let operation: Store.Operation
+        if process.node.replica.keyspace.agreedLevel < .newest {
+            guard founders.allSatisfy({ $0.process != nil }) else { return }
+            operation = .coordinate(.agree(.newest))
+        } else if process.node.replica.keyspace.memberList.version == 0 {
+            let members = zip(founderIDs, founders).map { ClusterMember(id: $0, name: $1.name, url: $1.url) }
+            operation = .act(FoundMembers { $0.members = members })
+        } else {
+            return process.proposesAt = .never
+        }
+        process.proposesAt = now + .milliseconds(200)
+        process.node.step(.write(makeWrite(operation, process)), at: now, wall: wall(process.machine))
+    }
+
+    private func perform(_ effect: NodeEffect, _ process: NodeProcess) {
+        switch effect {
+        case .log(let command):
+            if case .persist(let persist) = command { recordEntries(of: persist, process) }
+            if process.log.inbox.isEmpty {
+                after(random.magnitude(.microseconds(200), .milliseconds(20)), in: process) {
+                    self.writeLog(process)
+                }
+            }
+            process.log.inbox.append(command)
+        case .checkpoint(let command):
+            if process.checkpoints.inbox.isEmpty {
+                after(.milliseconds(5), in: process) { self.writeCheckpoints(process) }
+            }
+            process.checkpoints.inbox.append(command)
+        case .post(let envelope): post(envelope, from: process)
+        case .answer(let request, let envelope, _): answer(request, with: envelope, from: process)
+        case .fetch(let id, let reference, let source): fetch(id, reference, from: source, for: process)
+        case .cancelFetch: break  // The node ignores the late result.
+        case .client(let effect): respond(effect, process)
+        }
+    }
+
+    private func writeLog(_ process: NodeProcess) {
+        let commands = process.log.inbox
+        process.log.inbox = []
+        var reports: [LogReport] = []
+        do throws(WALError) {
+            _ = try process.log.keeper.write(commands, at: now, into: &reports)
+            _ = try process.log.keeper.finish(at: now, into: &reports)
+        } catch {
+            return fail(Violation(invariant: "V6", details: "\(process.summary) can't write: \(error)"))
+        }
+        for case .persist(let persist) in commands where !process.directory.hasDurableIdentity {
+            if !persist.entries.isEmpty { process.directory.hasDurableEntries = true }
+            process.directory.hasDurableIdentity =
+                persist.entries.contains { $0.proposedIdentity != nil }
+                || (persist.resetTo != nil && process.stamp != HistoryStamp())
+        }
+        for case .persist(let persist) in commands where process.stamp.isPendingRestore {
+            if persist.entries.contains(where: { $0.proposedIdentity != nil }) {
+                interruptRestore(at: process)
+            }
+        }
+        for report in reports { process.node.step(.log(report), at: now, wall: wall(process.machine)) }
+        turn(process)
+    }
+
+    private func writeCheckpoints(_ process: NodeProcess) {
+        let (thread, commands) = (process.checkpoints, process.checkpoints.inbox)
+        thread.inbox = []
+        var reports: [CheckpointReport] = []
+        _ = thread.keeper.take(commands, at: now, into: &reports)
+        while thread.keeper.wake != .never {
+            let due = thread.keeper.wake
+            thread.keeper.write(at: due, into: &reports)
+        }
+        for report in reports {
+            if case .written = report { statistics.checkpoints += 1 }
+            if case .snapshotLoaded = report { statistics.installs += 1 }
+            process.node.step(.checkpoint(report), at: now, wall: wall(process.machine))
+        }
+        turn(process)
+    }
+
+    // MARK: Ghost state
+
+    private func recordEntries(of persist: Persist, _ process: NodeProcess) {
+        if persist.resetTo != nil { process.directory.commands = [:] }
+        for entry in persist.entries {
+            // Entries without a command are alike in all histories.
+            let command = fnv1a(entry.payload) &+ entry.index.rawValue << 20 &+ entry.term.rawValue
+            process.directory.commands[.init(index: entry.index, term: entry.term)] =
+                entry.kind == .command ? command : nil
+            guard process.stamp.id == nil, let id = entry.proposedIdentity else { continue }
+            trace("\(process.machine.name) appends identity \(id) at \(entry.index) in term \(entry.term)")
+            ledger.recordProposal(of: id, in: process.stamp)
+        }
+    }
+
+    private func checkState(of process: NodeProcess) {
+        guard process.node.replica.keyspace.appliedIndex != process.checkedIndex else { return }
+        let (keyspace, directory) = (process.node.replica.keyspace, process.directory)
+        let (stamp, index, digest) = (keyspace.history, keyspace.appliedIndex, keyspace.digest)
+        process.checkedIndex = index
+        hash.add(digest)
+        let command = directory.commands[.init(index: index, term: keyspace.appliedTerm)]
+        fail(
+            ledger.checkState(
+                stamp, at: index, digest: digest, command: command, earlier: directory.stamp,
+                of: process.machine.name))
+        if directory.stamp.id == nil, stamp != directory.stamp {
+            directory.stamp = stamp
+            trace("\(process.summary) has its identity")
+        }
+        // An older copy of the same history would break promises, which is the other profiles' subject.
+        process.machine.oldDirectories.removeAll { $0.stamp.id == stamp.id }
+    }
+
+    private func recordServiceChange(of process: NodeProcess) {
+        process.outOfService = process.node.outOfService
+        switch process.outOfService {
+        case nil: record(.backInService, process.machine)
+        case .foreignHistory: record(.foreignHistory, process.machine)
+        case .claimedByOtherHistory:
+            if process.directory.marker == nil { record(.claimedByOtherHistory, process.machine) }
+            process.directory.marker = process.outOfService
+        case .diverged:
+            fail(Violation(invariant: "D1", details: "the state of \(process.summary) was not altered"))
+        }
+    }
+}
+
+extension Entry {
+    fileprivate var proposedIdentity: HistoryID? {
+        guard kind == .command, let command = try? Command(decoding: payload),
+            case .coordinate(.act(let action)) = command.operation
+        else { return nil }
+        return (action.value as? IdentifyHistory)?.id
+    }
+}

@@ -1,0 +1,128 @@
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// A host with a fixed name, address and start command.
+final class LifecycleMachine {
+    let index: Int
+    let name: String
+    let url: String
+    /// How far its wall clock is from the others', in milliseconds.
+    let skew: Int64
+    var directory: DataDirectory
+    /// Directories that the operator has moved aside.
+    var oldDirectories: [DataDirectory] = []
+    var process: NodeProcess?
+    /// Whether the operator has ever started it and not retired it since.
+    var isInUse = false
+    /// Grows with each start and stop, which cancels an earlier start.
+    var generation = 0
+    /// The member that it is to replace when it joins.
+    var replaces: String?
+
+    init(index: Int, random: inout SeededGenerator) {
+        self.index = index
+        name = "n\(index + 1)"
+        url = "http://\(name):1"
+        skew = Int64(random.number(in: -20...20))
+        directory = DataDirectory(seed: random.next())
+    }
+}
+
+/// A data directory, and the ghost state that moves with it.
+final class DataDirectory {
+    static let path = "/data/n"
+
+    let disk: SimulatedDisk
+    /// The member that it belongs to; nil while it is empty.
+    var owner: NodeID?
+    /// The reason for being out of service that lasts over restarts.
+    var marker: OutOfService?
+    /// The most complete stamp that its state has had.
+    var stamp = HistoryStamp()
+    /// A hash of each command that was appended to its log.
+    var commands: [EntryKey: UInt64] = [:]
+    var hasDurableEntries = false
+    var hasDurableIdentity = false
+
+    struct EntryKey: Hashable {
+        let index: LogIndex
+        let term: Term
+    }
+
+    init(seed: UInt64) { disk = SimulatedDisk(seed: seed, folders: ["/data"]) }
+
+    /// Whether it holds the first entries of a bootstrap and nothing that says of which.
+    var isAnonymous: Bool { hasDurableEntries && !hasDurableIdentity }
+}
+
+/// A backup file.
+struct LifecycleBackup {
+    let keyspace: Keyspace
+    var wasRestored = false
+}
+
+/// A running `parley serve`.
+final class NodeProcess {
+    unowned let machine: LifecycleMachine
+    let directory: DataDirectory
+    let id: NodeID
+    var node: Node
+    var entitlement: Entitlement
+    let log: LogThread
+    let checkpoints: CheckpointThread
+    private let lock: FolderHolder
+
+    var isAlive = true
+    var wakeAt = Instant.never
+    /// When it may next propose the format level or the member list.
+    var proposesAt = Instant.zero
+    /// The machine of each peer that has contacted it.
+    var peerMachines: [NodeID: Int] = [:]
+    /// Peer requests that await their response.
+    var held: [UInt64: (call: PeerCall, batch: UInt64)] = [:]
+    /// What to do with the result of each write; the outcome is nil if it failed.
+    var writes: [UInt64: (Outcome?) -> Void] = [:]
+    /// For each read, the revision that was acknowledged before it began.
+    var reads: [UInt64: Revision] = [:]
+    /// The applied index and the service state after its last turn.
+    var checkedIndex = LogIndex.zero
+    var outOfService: OutOfService?
+
+    init(
+        on machine: LifecycleMachine, _ restored: consuming Restored<SimulatedDisk>, cluster: ClusterID,
+        founders: [NodeID], incarnation: UInt64, at now: Instant
+    ) {
+        let replica = restored.replica
+        let own = replica.raft.id
+        let members = replica.keyspace.memberList.version > 0 ? replica.members.map(\.id) : founders
+        let peers = members.filter { $0 != own }
+        self.machine = machine
+        directory = machine.directory
+        id = own
+        node = Node(cluster: cluster, peers: peers, replica: replica, incarnation: incarnation)
+        entitlement = Entitlement(
+            own: own, peers: peers, standing: restored.standing, newDisk: restored.newDisk, at: now)
+        log = LogThread(restored.log)
+        checkpoints = CheckpointThread(CheckpointKeeper(store: restored.checkpoints, cluster: cluster))
+        lock = FolderHolder(restored.folder)
+    }
+
+    var stamp: HistoryStamp { node.replica.keyspace.history }
+    var isServing: Bool { node.outOfService == nil && !node.isRemoved }
+    var isLeader: Bool { node.replica.raft.role == .leader }
+
+    func forgetRequests() { (held, writes) = ([:], [:]) }
+
+    /// One line for traces and failures.
+    var summary: String {
+        let raft = node.replica.raft
+        return "\(machine.name) (member \(id), history \(stamp), \(raft.role) in term \(raft.term), "
+            + "applied \(node.replica.keyspace.appliedIndex) of \(raft.lastIndex), "
+            + "voters \(raft.configuration.voters)\(raft.abstains ? ", no vote" : "")"
+            + "\(node.isRemoved ? ", removed" : "")\(node.outOfService.map { ", \($0)" } ?? ""))"
+    }
+}

@@ -1,0 +1,111 @@
+public import Primitives
+
+/// One run of the `lifecycle` profile: five machines go through bootstraps, joins, replacements, lost disks and
+/// restores, so that several histories exist at once under one cluster id.
+///
+/// ``Simulation`` can't do this, because its ghost state describes a single log.
+public final class LifecycleSimulation {
+    /// The result of a run.
+    public struct Result: Sendable {
+        /// The first invariant that was violated.
+        public let violation: Violation?
+        /// When the run ended.
+        public let at: Instant
+        /// Equal for two runs of one seed.
+        public let hash: TraceHash
+        /// Totals. The faults are the counts of each ``LifecycleSituation``.
+        public let statistics: Statistics
+    }
+
+    var random: SeededGenerator
+    var now = Instant(nanoseconds: 1_000_000_000)
+    var hash = TraceHash()
+    var statistics = Statistics()
+    var ledger = HistoryLedger()
+    var network = LifecycleNetwork()
+    var backups: [LifecycleBackup] = []
+    /// The backup of the running restore, if that is to be interrupted.
+    var interruptedRestore: Int?
+    var isOver = false
+    /// Whether the operator has stopped causing faults.
+    var isHealed = false
+    /// The error of all wall clocks, in milliseconds.
+    var clockError: Int64 = 0
+    var lastToken: UInt64 = 0
+
+    let machines: [LifecycleMachine]
+    /// The first one or three machines, whose start command bootstraps the cluster.
+    let founders: [LifecycleMachine]
+    /// Small in some runs, so that followers need snapshots.
+    let checkpointLogBytes: Int
+
+    private var queue = EventQueue<() -> Void>()
+    private var violation: Violation?
+    private let tracer: ((String) -> Void)?
+
+    /// Prepares the run of a seed. `trace` receives a line for each notable step.
+    public init(seed: UInt64, trace: ((String) -> Void)? = nil) {
+        var random = SeededGenerator(seed: seed)
+        machines = (0..<5).map { LifecycleMachine(index: $0, random: &random) }
+        founders = Array(machines.prefix(random.coin() ? 1 : 3))
+        checkpointLogBytes = random.magnitude(1_024...65_536)
+        network.lossPerMillion = random.coin() ? 0 : random.magnitude(1_000...50_000)
+        network.maxDelay = random.magnitude(.milliseconds(1), .milliseconds(60))
+        self.random = random
+        tracer = trace
+    }
+
+    /// Runs until the cluster has recovered or an invariant is violated.
+    public func run() -> Result {
+        record(founders.count == 1 ? .bootstrapOfOne : .bootstrapOfThree)
+        for machine in founders { start(machine, after: random.span(.zero, .milliseconds(300))) }
+        if founders.count == 1 {
+            for machine in machines[1...2] where random.chance(850_000) {
+                start(machine, after: random.span(.milliseconds(300), .seconds(1)))
+            }
+        }
+        sendClientRequests()
+        after(.seconds(2)) { self.operate(steps: self.random.number(in: 5...11)) }
+        while !isOver, let (time, action) = queue.take() {
+            now = Instant(nanoseconds: time)
+            statistics.events += 1
+            action()
+        }
+        // Pending actions and requests refer to this object.
+        queue = EventQueue()
+        for machine in machines { machine.process?.forgetRequests() }
+        (statistics.runs, statistics.virtualTime) = (1, now.nanoseconds)
+        return Result(violation: violation, at: now, hash: hash, statistics: statistics)
+    }
+
+    func after(_ delay: Instant.Span, _ action: @escaping () -> Void) {
+        queue.add(action, at: (now + delay).nanoseconds)
+    }
+
+    /// Runs an action later, unless the process has ended by then.
+    func after(_ delay: Instant.Span, in process: NodeProcess, _ action: @escaping () -> Void) {
+        after(delay) { if process.isAlive { action() } }
+    }
+
+    /// The machine's wall clock. Runs begin on 2026-12-01.
+    func wall(_ machine: LifecycleMachine) -> WallTime {
+        WallTime(milliseconds: 1_796_083_200_000 + now.nanoseconds / 1_000_000 + clockError + machine.skew)
+    }
+
+    var processes: [NodeProcess] { machines.compactMap(\.process) }
+
+    func record(_ situation: LifecycleSituation, _ machine: LifecycleMachine? = nil) {
+        statistics.count(situation.rawValue)
+        trace("\(machine?.name ?? "--") \(situation)")
+    }
+
+    func trace(_ line: @autoclosure () -> String) {
+        tracer?("\(now.nanoseconds / 1_000_000) ms  \(line())")
+    }
+
+    func fail(_ found: Violation?) {
+        guard let found, violation == nil else { return }
+        for process in processes { trace(process.summary) }
+        (violation, isOver) = (found, true)
+    }
+}

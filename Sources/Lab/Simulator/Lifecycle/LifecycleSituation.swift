@@ -1,0 +1,19 @@
+/// What the `lifecycle` profile draws or reaches. Each is counted, so that a gap in coverage is noticed.
+public enum LifecycleSituation: String, Sendable, CaseIterable {
+    case bootstrapOfOne, bootstrapOfThree, firstNodeBootstrapsAgain, foundersBootstrapAgain
+    case join, replacement, lostDisk, rejoinFromCheckpoint, voteRegained
+    case crash, partition, oldDirectoryPutBack
+    case backup, restore, restoreBesideOldNode, restoreOfSameBackup, restoreOfRestoredCluster
+    case restoreFromDifferentBackups, lateRestore, interruptedRestore, restoreWithWrongClock,
+        restoredHistoryServes
+    case foreignHistory, claimedByOtherHistory, backInService, remedy, disasterRecovery
+
+    /// The number of runs in which every situation must occur.
+    public static let runsForCoverage = 500
+
+    /// The situations that never occurred; none if there were too few runs to expect all.
+    public static func missing(in statistics: Statistics) -> [LifecycleSituation] {
+        guard statistics.runs >= runsForCoverage else { return [] }
+        return allCases.filter { situation in !statistics.faults.contains { $0.kind == situation.rawValue } }
+    }
+}
