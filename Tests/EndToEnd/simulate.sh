@@ -20,6 +20,8 @@ run "all faults, all rare states, and 1 % of the seeds twice" \
     "$parley" simulate --profile std --from 1 --seeds 2000 --twice --marks
 run "members that change" "$parley" simulate --profile members --from 1 --seeds 400
 run "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 300
+run "bootstraps, joins, replacements, lost disks and restores" \
+    "$parley" simulate --profile lifecycle --from 1 --seeds 1000 --twice
 run "crashes" "$parley" simulate --profile lite --from 1 --seeds 1000
 if [ "$new" != 0 ]; then
     first=0x$(find Sources -name "*.swift" -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-11)0

@@ -26,7 +26,8 @@ import Wire
     @Test(arguments: [FormatLevel.first, FormatLevel(2)])
     func `earlier levels keep their bytes`(level: FormatLevel) {
         let stamp = HistoryStamp(origin: 5, id: HistoryID(6), since: LogIndex(3))
-        #expect(envelope(level, stamp, HistoryID(9)).encode() == envelope(level, HistoryStamp(), nil).encode())
+        #expect(
+            envelope(level, stamp, HistoryID(9)).encode() == envelope(level, HistoryStamp(), nil).encode())
     }
 
     @Test(arguments: ["", "1-2", "1-2-3-4", "1-x-3", "10000000000000000-1-1"])

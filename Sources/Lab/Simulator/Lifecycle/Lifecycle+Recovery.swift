@@ -101,7 +101,7 @@ extension LifecycleSimulation {
             for machine in machines where machine.isInUse || machine.index < founders.count { start(machine) }
         }
         for machine in machines { machine.replaces = nil }
-        wait(until: convergenceViolation, then: verifyProgress)
+        wait(until: convergenceViolation, then: corruptReplica)
     }
 
     /// H7: all machines become voters of one history. Meanwhile the operator does what their messages say.
@@ -126,6 +126,20 @@ extension LifecycleSimulation {
                 invariant: "H7", details: "\($0.process?.summary ?? $0.name) is no voter of \(leader.summary)"
             )
         }
+    }
+
+    /// D2: in some runs the state of a replica is altered. It must leave service, and then rejoin.
+    private func corruptReplica() {
+        guard processes.count > 2, random.chance(300_000) else { return verifyProgress() }
+        let victim = random.pick(processes)
+        record(.corruption, victim.machine)
+        victim.isCorrupted = true
+        victim.node.injectDivergence(1)
+        func check() -> Violation? {
+            victim.isServing
+                ? Violation(invariant: "D2", details: "the altered \(victim.summary) serves") : nil
+        }
+        wait(until: check) { self.wait(until: self.convergenceViolation, then: self.verifyProgress) }
     }
 
     /// H7: a write through each node succeeds.

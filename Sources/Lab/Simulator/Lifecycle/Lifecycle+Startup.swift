@@ -95,6 +95,7 @@ extension LifecycleSimulation {
             dataDirectory: DataDirectory.path, nodeName: machine.name, cluster: Self.cluster,
             voters: founderIDs.contains(id) ? founderIDs : [], options: Raft.Options(id: id))
         settings.replicaLimits.checkpointLogBytes = checkpointLogBytes
+        settings.replicaLimits.digestInterval = .seconds(1)
         settings.logLimits.segmentBytes = 4_096
         return settings
     }

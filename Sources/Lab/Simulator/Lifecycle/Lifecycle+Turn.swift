@@ -88,6 +88,11 @@ extension LifecycleSimulation {
         case .fetch(let id, let reference, let source): fetch(id, reference, from: source, for: process)
         case .cancelFetch: break  // The node ignores the late result.
         case .client(let effect): respond(effect, process)
+        case .consistency(let effect):
+            guard case .hash(let keyspace, let round) = effect else { return }
+            var hasher = StateHasher(keyspace)
+            let digest = hasher.finish()
+            after(.milliseconds(2), in: process) { self.deliver(.hashed(round, digest), to: process) }
         }
     }
 
@@ -149,7 +154,9 @@ extension LifecycleSimulation {
     }
 
     private func checkState(of process: NodeProcess) {
-        guard process.node.replica.keyspace.appliedIndex != process.checkedIndex else { return }
+        guard process.node.replica.keyspace.appliedIndex != process.checkedIndex, !process.isCorrupted else {
+            return
+        }
         let (keyspace, directory) = (process.node.replica.keyspace, process.directory)
         let (stamp, index, digest) = (keyspace.history, keyspace.appliedIndex, keyspace.digest)
         process.checkedIndex = index
@@ -176,6 +183,7 @@ extension LifecycleSimulation {
             if process.directory.marker == nil { record(.claimedByOtherHistory, process.machine) }
             process.directory.marker = process.outOfService
         case .diverged:
+            guard !process.isCorrupted else { return }
             fail(Violation(invariant: "D1", details: "the state of \(process.summary) was not altered"))
         }
     }

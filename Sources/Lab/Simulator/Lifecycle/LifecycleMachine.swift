@@ -77,6 +77,8 @@ final class NodeProcess {
     private let lock: FolderHolder
 
     var isAlive = true
+    /// Whether its state was altered on purpose.
+    var isCorrupted = false
     var wakeAt = Instant.never
     /// When it may next propose the format level or the member list.
     var proposesAt = Instant.zero

@@ -6,7 +6,7 @@ public enum LifecycleSituation: String, Sendable, CaseIterable {
     case backup, restore, restoreBesideOldNode, restoreOfSameBackup, restoreOfRestoredCluster
     case restoreFromDifferentBackups, lateRestore, interruptedRestore, restoreWithWrongClock,
         restoredHistoryServes
-    case foreignHistory, claimedByOtherHistory, backInService, remedy, disasterRecovery
+    case foreignHistory, claimedByOtherHistory, backInService, corruption, remedy, disasterRecovery
 
     /// The number of runs in which every situation must occur.
     public static let runsForCoverage = 500

@@ -1,0 +1,160 @@
+import Consensus
+import Primitives
+import Replication
+import Store
+import Testing
+import Wire
+
+@testable import NodeCore
+
+/// What node 1 does with the messages of other histories.
+@Suite struct HistoryGuardTests {
+    private static let wall = WallTime(milliseconds: 1_800_000_000_000)
+    private static let foreign = HistoryStamp(id: HistoryID(99), since: LogIndex(2))
+    private static let heartbeat = Message.Body.heartbeat(Heartbeat(commit: .zero, round: 1))
+    private static let voteRequest = Message.Body.voteRequest(
+        VoteRequest(last: LogPosition(index: LogIndex(9), term: Term(4)), isPreVote: false, isTransfer: true))
+
+    private var node = Self.node(Self.bootstrapped)
+    private var batch: UInt64 = 0
+
+    private static func command(_ operation: Store.Operation, _ index: UInt64) -> [UInt8] {
+        Command(requestID: RequestID(high: 1, low: index), time: wall, operation: operation).encode()
+    }
+
+    private static func identify(_ id: UInt64) -> Store.Operation {
+        .act(IdentifyHistory { ($0.id, $0.clock) = (HistoryID(id), wall.milliseconds) })
+    }
+
+    /// A state with the identity 7 at index 2.
+    private static var bootstrapped: Keyspace {
+        var keyspace = Keyspace()
+        for operation in [.coordinate(.agree(.historyIdentity)), identify(7)] {
+            let index = keyspace.appliedIndex.next
+            _ = keyspace.apply(encoded: command(operation, index.rawValue), index: index, term: Term(1))
+        }
+        return keyspace
+    }
+
+    /// The same, just restored.
+    private static var restored: Keyspace {
+        var keyspace = bootstrapped
+        keyspace.beginNewHistory()
+        return keyspace
+    }
+
+    private static func node(_ keyspace: Keyspace, voters count: UInt64 = 3) -> Node {
+        let members = Configuration(voters: (1...count).map { NodeID($0) })
+        let position = LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm)
+        let base = SnapshotReference(position: position, configuration: members)
+        let state = HardState(term: position.term, commit: position.index)
+        let restored = Raft.Restored(hardState: state, snapshot: base, log: LogTerms(after: position))
+        let raft = Raft(options: Raft.Options(id: NodeID(1)), restored: restored, seed: 1, now: .zero)
+        let replica = Replica(
+            raft: raft, keyspace: keyspace, configuration: members, tail: [], checkpoint: base, now: .zero)
+        return Node(
+            cluster: ClusterID(7), peers: Array(members.voters.dropFirst()), replica: replica, incarnation: 1)
+    }
+
+    private var stamp: HistoryStamp { node.replica.keyspace.history }
+
+    private mutating func endTurn() {
+        var effects: [NodeEffect] = []
+        node.endTurn(at: .zero, wall: Self.wall, into: &effects)
+    }
+
+    /// Handles a request as the server does. Returns whether it was rejected.
+    @discardableResult
+    private mutating func receive(
+        _ body: Message.Body, from peer: UInt64, term: UInt64 = 5, _ stamp: HistoryStamp,
+        unapplied: UInt64? = nil
+    ) -> Bool {
+        batch += 1
+        let message = Message(from: NodeID(peer), to: NodeID(1), term: Term(term), body: body)
+        var envelope = Envelope(
+            cluster: ClusterID(7), from: NodeID(peer), to: NodeID(1), incarnation: 5, batch: batch,
+            messages: [.consensus(message)])
+        (envelope.history, envelope.unappliedHistoryID) = (stamp, unapplied.map { HistoryID($0) })
+        let isRejected = node.rejectsHistory(of: envelope)
+        if !isRejected {
+            node.step(
+                .peerRequest(PeerRequestID(batch), envelope, wantsJSON: false), at: .zero, wall: Self.wall)
+        }
+        endTurn()
+        return isRejected
+    }
+
+    private mutating func isRejected(by peer: UInt64) {
+        node.noteForeignHistory(of: NodeID(peer))
+        endTurn()
+    }
+
+    @Test mutating func `a leader of the same history is followed, and one of another is not`() {
+        let rejected = receive(Self.heartbeat, from: 2, Self.foreign)
+        #expect(rejected && node.replica.raft.leader == nil && node.replica.raft.term == Term(1))
+        receive(Self.heartbeat, from: 3, stamp)
+        #expect(node.replica.raft.leader == NodeID(3) && node.outOfService == nil)
+    }
+
+    @Test mutating func `a leader without an applied identity must have this one in its log`() {
+        receive(Self.heartbeat, from: 2, HistoryStamp())
+        receive(Self.heartbeat, from: 2, HistoryStamp(), unapplied: 99)
+        #expect(node.replica.raft.leader == nil)
+        receive(Self.heartbeat, from: 2, HistoryStamp(), unapplied: 7)
+        #expect(node.replica.raft.leader == NodeID(2))
+    }
+
+    @Test mutating func `an empty node follows any history`() {
+        node = Self.node(Keyspace())
+        receive(Self.heartbeat, from: 2, HistoryStamp(origin: 3, id: HistoryID(99), since: LogIndex(40)))
+        #expect(node.replica.raft.leader == NodeID(2))
+    }
+
+    @Test mutating func `a node is out of service while most voters have another history`() {
+        isRejected(by: 2)
+        #expect(node.outOfService == nil)
+        isRejected(by: 3)
+        #expect(node.outOfService == .foreignHistory)
+        node.step(.peerAnswered(NodeID(3), batch: 1, nil), at: .zero, wall: Self.wall)
+        endTurn()
+        #expect(node.outOfService == nil && node.historyGuard.foreignPeers == [NodeID(2)])
+    }
+
+    @Test mutating func `a node with a leader stays in service`() {
+        receive(Self.heartbeat, from: 3, stamp)
+        isRejected(by: 2)
+        isRejected(by: 3)
+        #expect(node.outOfService == nil)
+    }
+
+    @Test mutating func `a sole founder yields to a cluster that counts it as a member`() {
+        node = Self.node(Self.bootstrapped, voters: 1)
+        receive(Self.voteRequest, from: 2, Self.foreign)
+        #expect(node.outOfService == .claimedByOtherHistory)
+    }
+
+    @Test mutating func `a restored sole voter yields only to a leader`() {
+        node = Self.node(Self.restored, voters: 1)
+        let rejected = receive(Self.voteRequest, from: 2, Self.foreign)
+        #expect(rejected && node.outOfService == nil)
+        receive(Self.heartbeat, from: 2, Self.foreign)
+        #expect(node.outOfService == .claimedByOtherHistory)
+    }
+
+    @Test mutating func `members restored from different backups reject each other`() {
+        node = Self.node(Self.restored)
+        let rejected = receive(Self.voteRequest, from: 2, HistoryStamp(origin: 3))
+        #expect(rejected && node.replica.raft.vote == nil)
+        receive(Self.voteRequest, from: 3, stamp)
+        #expect(node.replica.raft.vote == NodeID(3))
+    }
+
+    @Test mutating func `a restored member follows a leader of that backup, but elects no leftover`() {
+        node = Self.node(Self.restored)
+        let earlier = HistoryStamp(origin: stamp.origin, id: HistoryID(99), since: LogIndex(4))
+        receive(Self.voteRequest, from: 2, earlier)
+        #expect(node.replica.raft.vote == nil)
+        receive(Self.heartbeat, from: 2, earlier)
+        #expect(node.replica.raft.leader == NodeID(2))
+    }
+}
