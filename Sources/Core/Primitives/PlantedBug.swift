@@ -72,9 +72,9 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     case changesMembersBesideLog
     /// M13: what nodes of another cluster say is heeded.
     case heedsOtherClusters
-    /// L1: messages of a node with another history are accepted.
+    /// H1: messages of a node with another history are accepted.
     case acceptsForeignHistory
-    /// L2: a restored cluster continues with the counters of the backup.
+    /// H2: a restored cluster continues with the counters of the backup.
     case restoreRepeatsNumbers
 
     // MARK: Log

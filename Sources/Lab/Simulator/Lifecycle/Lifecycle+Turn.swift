@@ -90,7 +90,7 @@ extension LifecycleSimulation {
         case .client(let effect): respond(effect, process)
         case .consistency(let effect):
             guard case .hash(let keyspace, let round) = effect else { return }
-            var hasher = StateHasher(keyspace)
+            var hasher = KeyspaceHasher(keyspace)
             let digest = hasher.finish()
             after(.milliseconds(2), in: process) { self.deliver(.hashed(round, digest), to: process) }
         }
