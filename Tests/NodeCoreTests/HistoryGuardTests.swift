@@ -149,6 +149,45 @@ import Wire
         #expect(node.replica.raft.vote == NodeID(3))
     }
 
+    @Test(arguments: [(3, false), (2, true)] as [(UInt64, Bool)])
+    mutating func `a leftover with an unapplied identity gets no vote`(voters: UInt64, isNeeded: Bool) {
+        node = Self.node(Self.restored, voters: voters)
+        receive(Self.voteRequest, from: 2, stamp, unapplied: 99)
+        #expect((node.replica.raft.vote != nil) == isNeeded)
+    }
+
+    /// An append that gives the restored state an identity at index 3.
+    private func appendIdentity(_ id: UInt64, term: UInt64) -> Message.Body {
+        let payload = Self.command(Self.identify(id), 3)
+        let entry = Entry(index: LogIndex(3), term: Term(term), kind: .command, payload: payload)
+        let previous = LogPosition(index: LogIndex(2), term: Term(1))
+        return .append(Append(previous: previous, entries: [entry], commit: LogIndex(2)))
+    }
+
+    @Test mutating func `two restores of one backup do not merge their logs`() {
+        node = Self.node(Self.restored)
+        receive(appendIdentity(98, term: 2), from: 2, term: 2, stamp, unapplied: 98)
+        let matching = Append(
+            previous: LogPosition(index: LogIndex(3), term: Term(2)), entries: [], commit: LogIndex(3))
+        let rejected = [
+            receive(appendIdentity(99, term: 2), from: 2, term: 2, stamp, unapplied: 99),
+            receive(.append(matching), from: 3, term: 3, stamp, unapplied: 99),
+        ]
+        #expect(rejected == [true, true] && node.replica.raft.commit == LogIndex(2))
+    }
+
+    @Test mutating func `an identity that was never committed is overwritten`() {
+        node = Self.node(Self.restored)
+        receive(appendIdentity(98, term: 2), from: 2, term: 2, stamp, unapplied: 98)
+        receive(appendIdentity(99, term: 3), from: 3, term: 3, stamp, unapplied: 99)
+        #expect(node.replica.firstUnappliedIdentity()?.id == HistoryID(99))
+    }
+
+    @Test mutating func `a node without a leader yields to the leader of another history`() {
+        receive(Self.heartbeat, from: 2, Self.foreign)
+        #expect(node.outOfService == .foreignHistory)
+    }
+
     @Test mutating func `a restored member follows a leader of that backup, but elects no leftover`() {
         node = Self.node(Self.restored)
         let earlier = HistoryStamp(origin: stamp.origin, id: HistoryID(99), since: LogIndex(4))

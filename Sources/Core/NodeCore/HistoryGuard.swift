@@ -38,7 +38,12 @@ extension Node {
 
     /// Whether a batch comes from another history; records the sender if it does.
     public mutating func rejectsHistory(of envelope: Envelope) -> Bool {
-        envelope.history != replica.keyspace.history
+        if replica.keyspace.history.id == nil, contradictsLog(envelope) {
+            noteForeignHistory(of: envelope.from)
+            if linkPlace(envelope.from) != nil { historyGuard.foreignLeader = envelope.from }
+            return true
+        }
+        return envelope.history != replica.keyspace.history
             && rejects(envelope.history, of: envelope.from, isLeader: envelope.isFromLeader)
     }
 
@@ -70,15 +75,46 @@ extension Node {
     /// dropped, which Raft tolerates.
     mutating func acceptsHistory(of envelope: Envelope) -> Bool {
         let stamp = replica.keyspace.history
-        if envelope.history == stamp || isPlanted(.acceptsForeignHistory) { return true }
+        if (stamp.id != nil && envelope.history == stamp) || isPlanted(.acceptsForeignHistory) { return true }
         if rejectsHistory(of: envelope) { return false }
         guard envelope.isFromLeader || envelope.isFromCandidate else { return true }
         // Every later leader of this history has the entry with the identity.
         if let id = stamp.id { return envelope.unappliedHistoryID == id }
         guard stamp.isPendingRestore else { return true }
         guard envelope.history.origin == stamp.origin else { return false }
-        // The candidate may be left over from an earlier restore of the same backup. A leader has a quorum.
-        return envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex
+        if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }
+        // A candidate with an identity may be left over from an earlier restore of the same backup, and would
+        // issue that one's numbers again. But voters that can split evenly might never elect anyone else.
+        guard envelope.history.id == nil else { return false }
+        return envelope.unappliedHistoryID == nil || replica.raft.configuration.voters.count.isMultiple(of: 2)
+            || isPlanted(.ignoresUnappliedIdentity)
+    }
+
+    /// Whether Raft would take this node's unapplied identity entry for a leader's, which has another identity.
+    /// Two restores of one backup use the same indexes and terms. A stale entry of this history never matches.
+    private func contradictsLog(_ envelope: Envelope) -> Bool {
+        guard let id = envelope.history.id ?? envelope.unappliedHistoryID,
+            let logged = replica.firstUnappliedIdentity(), logged.id != id,
+            !isPlanted(.acceptsForeignHistory), !isPlanted(.ignoresUnappliedIdentity)
+        else { return false }
+        func matches(_ index: LogIndex, _ term: Term) -> Bool {
+            index >= logged.position.index && replica.raft.term(at: index) == term
+        }
+        for case .consensus(let message) in envelope.messages {
+            let isMatch: Bool
+            switch message.body {
+            case .append(let append):
+                isMatch =
+                    matches(append.previous.index, append.previous.term)
+                    || append.entries.contains { matches($0.index, $0.term) }
+            case .heartbeat(let heartbeat): isMatch = heartbeat.commit >= logged.position.index
+            case .installSnapshot(let snapshot):
+                isMatch = matches(snapshot.position.index, snapshot.position.term)
+            default: continue
+            }
+            if isMatch || message.term == logged.position.term { return true }
+        }
+        return false
     }
 
     private func isForeign(_ peer: HistoryStamp, isClaim: Bool) -> Bool {

@@ -76,6 +76,8 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     case acceptsForeignHistory
     /// H2: a restored cluster continues with the counters of the backup.
     case restoreRepeatsNumbers
+    /// H3: an identity that is in a log but not applied is not compared.
+    case ignoresUnappliedIdentity
 
     // MARK: Log
 

@@ -1,4 +1,4 @@
-import Consensus
+public import Consensus
 public import Primitives
 import Store
 
@@ -22,7 +22,7 @@ extension Replica {
     mutating func identifyHistory(at now: Instant, wall: WallTime) {
         guard raft.role == .leader else { return }
         if historyProposal.term != raft.term {
-            historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity())
+            historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity()?.id)
         }
         guard keyspace.agreedLevel >= .historyIdentity else { return }
         // After a restore it leads every batch: no command may take a number before the counters have moved.
@@ -40,10 +40,11 @@ extension Replica {
     public mutating func unappliedIdentity() -> HistoryID? {
         guard keyspace.history.id == nil, raft.role != .follower else { return nil }
         let isKnown = raft.role == .leader && historyProposal.term == raft.term
-        return isKnown ? historyProposal.id : firstUnappliedIdentity()
+        return isKnown ? historyProposal.id : firstUnappliedIdentity()?.id
     }
 
-    private func firstUnappliedIdentity() -> HistoryID? {
+    /// The first identity in the part of the log that is not applied, and the position of its entry.
+    public func firstUnappliedIdentity() -> (id: HistoryID, position: LogPosition)? {
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {
             index = index.next
@@ -53,7 +54,7 @@ extension Replica {
                 case .coordinate(.act(let action)) = command.operation,
                 let identify = action.value as? IdentifyHistory
             else { continue }
-            return identify.id
+            return (identify.id, LogPosition(index: entry.index, term: entry.term))
         }
         return nil
     }

@@ -37,9 +37,14 @@ extension LifecycleSimulation {
     /// Whether the node has the newest log of its history, and a quorum of its voters can vote for it.
     private func hasHealthyMajority(_ process: NodeProcess) -> Bool {
         let (raft, stamp) = (process.node.replica.raft, process.stamp)
+        // Such a node does not vote for one that may be left over from an earlier restore.
+        func isJustRestored(_ other: NodeProcess) -> Bool {
+            other.stamp.isPendingRestore
+                && other.node.replica.raft.lastIndex == other.node.replica.keyspace.appliedIndex
+        }
         func canVote(_ other: NodeProcess) -> Bool {
             other.stamp == stamp && other.directory.marker == nil && !other.node.isRemoved
-                && !other.node.replica.raft.abstains
+                && !other.node.replica.raft.abstains && isJustRestored(other) == isJustRestored(process)
         }
         // A restored member waits for a leader if another member of the restore is further.
         let relatives = processes.filter {
