@@ -183,9 +183,13 @@ import Wire
         #expect(node.replica.firstUnappliedIdentity()?.id == HistoryID(99))
     }
 
-    @Test mutating func `a node without a leader yields to the leader of another history`() {
-        receive(Self.heartbeat, from: 2, Self.foreign)
+    /// Member 4 has joined only the other history.
+    @Test(arguments: [2, 4] as [UInt64])
+    mutating func `a node without a leader yields to the leader of another history`(leader: UInt64) {
+        receive(Self.heartbeat, from: leader, Self.foreign)
         #expect(node.outOfService == .foreignHistory)
+        receive(Self.heartbeat, from: 3, stamp)
+        #expect(node.outOfService == nil)
     }
 
     @Test mutating func `a restored member follows a leader of that backup, but elects no leftover`() {

@@ -9,14 +9,14 @@ public import Wire
 public struct HistoryGuard: Sendable {
     /// The members that were last seen with another history.
     public fileprivate(set) var foreignPeers: [NodeID] = []
-    /// The one of them that leads its history, while this node has no leader.
+    /// The leader of another history, while this node has no leader. It may be no member of this history.
     fileprivate var foreignLeader: NodeID?
     /// A node of another history that counts this sole voter as a member of its cluster.
     ///
     /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
     public fileprivate(set) var claimant: NodeID?
 
-    var isEmpty: Bool { foreignPeers.isEmpty && claimant == nil }
+    var isEmpty: Bool { foreignPeers.isEmpty && foreignLeader == nil && claimant == nil }
 }
 
 extension Node {
@@ -40,7 +40,7 @@ extension Node {
     public mutating func rejectsHistory(of envelope: Envelope) -> Bool {
         if replica.keyspace.history.id == nil, contradictsLog(envelope) {
             noteForeignHistory(of: envelope.from)
-            if linkPlace(envelope.from) != nil { historyGuard.foreignLeader = envelope.from }
+            historyGuard.foreignLeader = envelope.from
             return true
         }
         return envelope.history != replica.keyspace.history
@@ -53,7 +53,7 @@ extension Node {
         guard isForeign(stamp, isClaim: isClaim), !isPlanted(.acceptsForeignHistory) else { return false }
         // A restore is deliberate: what is left of the old cluster can't stop it, unless that still works.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
-        if isLeader, linkPlace(peer) != nil { historyGuard.foreignLeader = peer }
+        if isLeader { historyGuard.foreignLeader = peer }
         noteForeignHistory(of: peer)
         return true
     }
@@ -66,7 +66,7 @@ extension Node {
 
     /// Records that a peer has accepted this node's history, or is no member any more.
     mutating func clearForeignHistory(of peer: NodeID) {
-        guard !historyGuard.foreignPeers.isEmpty else { return }
+        guard !historyGuard.isEmpty else { return }
         historyGuard.foreignPeers.removeAll { $0 == peer }
         if historyGuard.foreignLeader == peer { historyGuard.foreignLeader = nil }
     }
