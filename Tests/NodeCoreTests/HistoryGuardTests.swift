@@ -17,6 +17,7 @@ import Wire
 
     private var node = Self.node(Self.bootstrapped)
     private var batch: UInt64 = 0
+    private var now = Instant.zero
 
     private static func command(_ operation: Store.Operation, _ index: UInt64) -> [UInt8] {
         Command(requestID: RequestID(high: 1, low: index), time: wall, operation: operation).encode()
@@ -60,7 +61,7 @@ import Wire
 
     private mutating func endTurn() {
         var effects: [NodeEffect] = []
-        node.endTurn(at: .zero, wall: Self.wall, into: &effects)
+        node.endTurn(at: now, wall: Self.wall, into: &effects)
     }
 
     /// Handles a request as the server does. Returns whether it was rejected.
@@ -78,7 +79,7 @@ import Wire
         let isRejected = node.rejectsHistory(of: envelope)
         if !isRejected {
             node.step(
-                .peerRequest(PeerRequestID(batch), envelope, wantsJSON: false), at: .zero, wall: Self.wall)
+                .peerRequest(PeerRequestID(batch), envelope, wantsJSON: false), at: now, wall: Self.wall)
         }
         endTurn()
         return isRejected
@@ -115,7 +116,7 @@ import Wire
         #expect(node.outOfService == nil)
         isRejected(by: 3)
         #expect(node.outOfService == .foreignHistory)
-        node.step(.peerAnswered(NodeID(3), batch: 1, nil), at: .zero, wall: Self.wall)
+        node.step(.peerAnswered(NodeID(3), batch: 1, nil), at: now, wall: Self.wall)
         endTurn()
         #expect(node.outOfService == nil && node.historyGuard.foreignPeers == [NodeID(2)])
     }
@@ -125,6 +126,14 @@ import Wire
         isRejected(by: 2)
         isRejected(by: 3)
         #expect(node.outOfService == nil)
+    }
+
+    @Test mutating func `a leader that has long been silent keeps no node in service`() {
+        receive(Self.heartbeat, from: 3, stamp)
+        // No timeout is delivered, as on a learner.
+        now = .zero + HistoryGuard.leaderTimeout
+        receive(Self.heartbeat, from: 2, Self.foreign)
+        #expect(node.replica.raft.leader == NodeID(3) && node.outOfService == .foreignHistory)
     }
 
     @Test mutating func `a sole founder yields to a cluster that counts it as a member`() {

@@ -7,6 +7,9 @@ public import Wire
 /// Records the peers whose log belongs to another history. Raft compares only indexes and terms, so it would
 /// merge two such logs without noticing.
 public struct HistoryGuard: Sendable {
+    /// How long a silent leader still counts as this node's.
+    static let leaderTimeout = Instant.Span.seconds(3)
+
     /// The members that were last seen with another history.
     public fileprivate(set) var foreignPeers: [NodeID] = []
     /// The leader of another history, while this node has no leader. It may be no member of this history.
@@ -28,7 +31,10 @@ extension Node {
         guard outOfService == nil || outOfService == .foreignHistory else { return }
         let (voters, foreign) = (replica.raft.configuration.voters, historyGuard.foreignPeers)
         // With a leader, the foreign messages come from another cluster that has reused an address.
-        let hasLeader = replica.raft.leader != nil
+        // A node that can't campaign never forgets its leader, so the last contact counts.
+        let hasLeader =
+            replica.raft.role == .leader
+            || replica.raft.lastLeaderContact.map { now - $0 < HistoryGuard.leaderTimeout } == true
         if hasLeader { historyGuard.foreignLeader = nil }
         let isOutvoted =
             historyGuard.foreignLeader != nil
