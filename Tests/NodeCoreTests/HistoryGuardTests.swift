@@ -173,16 +173,23 @@ import Wire
         return .append(Append(previous: previous, entries: [entry], commit: LogIndex(2)))
     }
 
-    @Test mutating func `two restores of one backup do not merge their logs`() {
+    @Test(arguments: [true, false])
+    mutating func `two restores of one backup do not merge their logs`(isSameTerm: Bool) {
         node = Self.node(Self.restored)
         receive(appendIdentity(98, term: 2), from: 2, term: 2, stamp, unapplied: 98)
         let matching = Append(
             previous: LogPosition(index: LogIndex(3), term: Term(2)), entries: [], commit: LogIndex(3))
         let rejected = [
-            receive(appendIdentity(99, term: 2), from: 2, term: 2, stamp, unapplied: 99),
-            receive(.append(matching), from: 3, term: 3, stamp, unapplied: 99),
+            isSameTerm
+                ? receive(appendIdentity(99, term: 2), from: 2, term: 2, stamp, unapplied: 99)
+                : receive(.append(matching), from: 3, term: 3, stamp, unapplied: 99),
+            // By itself this would pass.
+            receive(Self.heartbeat, from: 3, term: 4, stamp, unapplied: 99),
         ]
         #expect(rejected == [true, true] && node.replica.raft.commit == LogIndex(2))
+        now = .zero + HistoryGuard.leaderTimeout
+        endTurn()
+        #expect(node.outOfService == .foreignHistory)
     }
 
     @Test mutating func `an identity that was never committed is overwritten`() {

@@ -18,8 +18,13 @@ public struct HistoryGuard: Sendable {
     ///
     /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
     public fileprivate(set) var claimant: NodeID?
+    /// The identity of a leader whose log contradicts this node's unapplied identity. It is remembered,
+    /// because most messages of that history don't show the contradiction.
+    fileprivate var contradicted: HistoryID?
 
-    var isEmpty: Bool { foreignPeers.isEmpty && foreignLeader == nil && claimant == nil }
+    var isEmpty: Bool {
+        foreignPeers.isEmpty && foreignLeader == nil && claimant == nil && contradicted == nil
+    }
 }
 
 extension Node {
@@ -36,17 +41,20 @@ extension Node {
             replica.raft.role == .leader
             || replica.raft.lastLeaderContact.map { now - $0 < HistoryGuard.leaderTimeout } == true
         if hasLeader { historyGuard.foreignLeader = nil }
+        if replica.keyspace.history.id != nil { historyGuard.contradicted = nil }
         let isOutvoted =
-            historyGuard.foreignLeader != nil
+            historyGuard.foreignLeader != nil || (!hasLeader && historyGuard.contradicted != nil)
             || (!hasLeader && 2 * voters.count(where: foreign.contains) > voters.count)
         outOfService = isOutvoted ? .foreignHistory : nil
     }
 
     /// Whether a batch comes from another history; records the sender if it does.
     public mutating func rejectsHistory(of envelope: Envelope) -> Bool {
-        if replica.keyspace.history.id == nil, contradictsLog(envelope) {
+        if replica.keyspace.history.id == nil, let id = envelope.history.id ?? envelope.unappliedHistoryID,
+            id == historyGuard.contradicted || contradictsLog(envelope, of: id)
+        {
             noteForeignHistory(of: envelope.from)
-            historyGuard.foreignLeader = envelope.from
+            historyGuard.contradicted = id
             return true
         }
         return envelope.history != replica.keyspace.history
@@ -98,9 +106,8 @@ extension Node {
 
     /// Whether Raft would take this node's unapplied identity entry for a leader's, which has another identity.
     /// Two restores of one backup use the same indexes and terms. A stale entry of this history never matches.
-    private func contradictsLog(_ envelope: Envelope) -> Bool {
-        guard let id = envelope.history.id ?? envelope.unappliedHistoryID,
-            let logged = replica.firstUnappliedIdentity(), logged.id != id,
+    private func contradictsLog(_ envelope: Envelope, of id: HistoryID) -> Bool {
+        guard let logged = replica.firstUnappliedIdentity(), logged.id != id,
             !isPlanted(.acceptsForeignHistory), !isPlanted(.ignoresUnappliedIdentity)
         else { return false }
         func matches(_ index: LogIndex, _ term: Term) -> Bool {
