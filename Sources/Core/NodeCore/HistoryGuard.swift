@@ -104,8 +104,8 @@ extension Node {
             || isPlanted(.ignoresUnappliedIdentity)
     }
 
-    /// Whether Raft would take this node's unapplied identity entry for a leader's, which has another identity.
-    /// Two restores of one backup use the same indexes and terms. A stale entry of this history never matches.
+    /// Whether Raft would take this node's unapplied identity entry for that of a leader with identity `id`.
+    /// Two restores of one backup use the same indexes and terms. A stale entry of this history can't match.
     private func contradictsLog(_ envelope: Envelope, of id: HistoryID) -> Bool {
         guard let logged = replica.firstUnappliedIdentity(), logged.id != id,
             !isPlanted(.acceptsForeignHistory), !isPlanted(.ignoresUnappliedIdentity)

@@ -29,7 +29,7 @@ extension LifecycleSimulation {
         }
     }
 
-    /// A node with an empty directory looks for a running cluster. `admitted` is the id that it got by joining.
+    /// A node with an empty directory looks for a running cluster. `admitted` is its id if it has joined.
     private func discover(_ machine: LifecycleMachine, admitted: NodeID?) {
         let heard = processes.filter {
             network.connects(machine, $0.machine) && $0.isServing

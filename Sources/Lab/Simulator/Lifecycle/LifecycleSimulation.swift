@@ -1,7 +1,7 @@
 public import Primitives
 
-/// One run of the `lifecycle` profile: five machines go through bootstraps, joins, replacements, lost disks and
-/// restores, so that several histories exist at once under one cluster id.
+/// One run of the `lifecycle` profile: five machines go through bootstraps, joins, replacements, lost disks
+/// and restores, so that several histories exist at once under one cluster id.
 ///
 /// ``Simulation`` can't do this, because its ghost state describes a single log.
 public final class LifecycleSimulation {
