@@ -120,7 +120,13 @@ extension LifecycleSimulation {
                 waiting = machine
                 continue
             }
-            if !process.isServing || list.hasRemoved(process.id) { applyRemedy(machine) }
+            // A member that is leaving may still be needed for the quorum.
+            let isLeaver =
+                list.hasRemoved(process.id)
+                && leader.node.replica.raft.configuration.quorum.isReached {
+                    $0 != process.id && member($0, of: leader)?.node.replica.raft.abstains == false
+                }
+            if !process.isServing || isLeaver { applyRemedy(machine) }
             let isVoter =
                 process.isAlive && process.stamp == leader.stamp && !process.node.replica.raft.abstains
                 && leader.node.replica.configuration.isVoter(process.id)
