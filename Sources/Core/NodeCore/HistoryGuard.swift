@@ -7,16 +7,24 @@ public import Wire
 /// Records the peers whose log belongs to another history. Raft compares only indexes and terms, so it would
 /// merge two such logs without noticing.
 public struct HistoryGuard: Sendable {
+    /// How long a silent leader still counts as this node's.
+    static let leaderTimeout = Instant.Span.seconds(3)
+
     /// The members that were last seen with another history.
     public fileprivate(set) var foreignPeers: [NodeID] = []
-    /// The one of them that leads its history, while this node has no leader.
+    /// The leader of another history, while this node has no leader. It may be no member of this history.
     fileprivate var foreignLeader: NodeID?
     /// A node of another history that counts this sole voter as a member of its cluster.
     ///
     /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
     public fileprivate(set) var claimant: NodeID?
+    /// The identity of a leader whose log contradicts this node's unapplied identity. It is remembered,
+    /// because most messages of that history don't show the contradiction.
+    fileprivate var contradicted: HistoryID?
 
-    var isEmpty: Bool { foreignPeers.isEmpty && claimant == nil }
+    var isEmpty: Bool {
+        foreignPeers.isEmpty && foreignLeader == nil && claimant == nil && contradicted == nil
+    }
 }
 
 extension Node {
@@ -28,17 +36,28 @@ extension Node {
         guard outOfService == nil || outOfService == .foreignHistory else { return }
         let (voters, foreign) = (replica.raft.configuration.voters, historyGuard.foreignPeers)
         // With a leader, the foreign messages come from another cluster that has reused an address.
-        let hasLeader = replica.raft.leader != nil
+        // A node that can't campaign never forgets its leader, so the last contact counts.
+        let hasLeader =
+            replica.raft.role == .leader
+            || replica.raft.lastLeaderContact.map { now - $0 < HistoryGuard.leaderTimeout } == true
         if hasLeader { historyGuard.foreignLeader = nil }
+        if replica.keyspace.history.id != nil { historyGuard.contradicted = nil }
         let isOutvoted =
-            historyGuard.foreignLeader != nil
+            historyGuard.foreignLeader != nil || (!hasLeader && historyGuard.contradicted != nil)
             || (!hasLeader && 2 * voters.count(where: foreign.contains) > voters.count)
         outOfService = isOutvoted ? .foreignHistory : nil
     }
 
     /// Whether a batch comes from another history; records the sender if it does.
     public mutating func rejectsHistory(of envelope: Envelope) -> Bool {
-        envelope.history != replica.keyspace.history
+        if replica.keyspace.history.id == nil, let id = envelope.history.id ?? envelope.unappliedHistoryID,
+            id == historyGuard.contradicted || contradictsLog(envelope, of: id)
+        {
+            noteForeignHistory(of: envelope.from)
+            historyGuard.contradicted = id
+            return true
+        }
+        return envelope.history != replica.keyspace.history
             && rejects(envelope.history, of: envelope.from, isLeader: envelope.isFromLeader)
     }
 
@@ -48,7 +67,7 @@ extension Node {
         guard isForeign(stamp, isClaim: isClaim), !isPlanted(.acceptsForeignHistory) else { return false }
         // A restore is deliberate: what is left of the old cluster can't stop it, unless that still works.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
-        if isLeader, linkPlace(peer) != nil { historyGuard.foreignLeader = peer }
+        if isLeader { historyGuard.foreignLeader = peer }
         noteForeignHistory(of: peer)
         return true
     }
@@ -61,7 +80,7 @@ extension Node {
 
     /// Records that a peer has accepted this node's history, or is no member any more.
     mutating func clearForeignHistory(of peer: NodeID) {
-        guard !historyGuard.foreignPeers.isEmpty else { return }
+        guard !historyGuard.isEmpty else { return }
         historyGuard.foreignPeers.removeAll { $0 == peer }
         if historyGuard.foreignLeader == peer { historyGuard.foreignLeader = nil }
     }
@@ -70,15 +89,45 @@ extension Node {
     /// dropped, which Raft tolerates.
     mutating func acceptsHistory(of envelope: Envelope) -> Bool {
         let stamp = replica.keyspace.history
-        if envelope.history == stamp || isPlanted(.acceptsForeignHistory) { return true }
+        if (stamp.id != nil && envelope.history == stamp) || isPlanted(.acceptsForeignHistory) { return true }
         if rejectsHistory(of: envelope) { return false }
         guard envelope.isFromLeader || envelope.isFromCandidate else { return true }
         // Every later leader of this history has the entry with the identity.
         if let id = stamp.id { return envelope.unappliedHistoryID == id }
         guard stamp.isPendingRestore else { return true }
         guard envelope.history.origin == stamp.origin else { return false }
-        // The candidate may be left over from an earlier restore of the same backup. A leader has a quorum.
-        return envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex
+        if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }
+        // A candidate with an identity may be left over from an earlier restore of the same backup, and would
+        // issue that one's numbers again. But voters that can split evenly might never elect anyone else.
+        guard envelope.history.id == nil else { return false }
+        return envelope.unappliedHistoryID == nil || replica.raft.configuration.voters.count.isMultiple(of: 2)
+            || isPlanted(.ignoresUnappliedIdentity)
+    }
+
+    /// Whether Raft would take this node's unapplied identity entry for that of a leader with identity `id`.
+    /// Two restores of one backup use the same indexes and terms. A stale entry of this history can't match.
+    private func contradictsLog(_ envelope: Envelope, of id: HistoryID) -> Bool {
+        guard let logged = replica.firstUnappliedIdentity(), logged.id != id,
+            !isPlanted(.acceptsForeignHistory), !isPlanted(.ignoresUnappliedIdentity)
+        else { return false }
+        func matches(_ index: LogIndex, _ term: Term) -> Bool {
+            index >= logged.position.index && replica.raft.term(at: index) == term
+        }
+        for case .consensus(let message) in envelope.messages {
+            let isMatch: Bool
+            switch message.body {
+            case .append(let append):
+                isMatch =
+                    matches(append.previous.index, append.previous.term)
+                    || append.entries.contains { matches($0.index, $0.term) }
+            case .heartbeat(let heartbeat): isMatch = heartbeat.commit >= logged.position.index
+            case .installSnapshot(let snapshot):
+                isMatch = matches(snapshot.position.index, snapshot.position.term)
+            default: continue
+            }
+            if isMatch || message.term == logged.position.term { return true }
+        }
+        return false
     }
 
     private func isForeign(_ peer: HistoryStamp, isClaim: Bool) -> Bool {
