@@ -73,8 +73,9 @@ import WAL
         let simulation = Simulation(plan: Plan(seed: seed, profile: profile))
         #expect(simulation.run().violation == nil)
         var compared = 0
-        // A disk that has done something silently holds what the product rightly refuses.
-        for node in simulation.core.map({ simulation.nodes[$0] }) where !node.isInjured {
+        // A disk that has done something silently holds what the product rightly refuses, and a state that
+        // was altered in memory is not the one on disk.
+        for node in simulation.core.map({ simulation.nodes[$0] }) where !node.isInjured && !node.hasDiverged {
             let expected = try #require(node.core?.replica.keyspace)
             let folder = try Folder()
             try export(node.disk, to: folder.path)

@@ -120,15 +120,15 @@ private let onlyIn: [String: [String: Set<String>]] = [
     "NodeRuntime": [
         "Glibc": [
             "PosixDisk.swift", "UntouchedDisk.swift", "Sleep.swift", "SecretFiles.swift", "ClusterKeys.swift",
-            "AuditFile.swift",
+            "AuditFile.swift", "BackupInput.swift", "BackupPlace.swift", "S3Credentials.swift",
         ],
         // Who may ask what is decided on the node's thread, by what another one has read.
         "Synchronization": [
             "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift", "DigestJob.swift",
-            "Discovery.swift",
+            "Discovery.swift", "Bucket.swift",
         ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
-        "Curl": ["Bucket.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift"],
+        "Curl": ["Bucket.swift", "S3Client.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift"],
     ],
     // The environment of the process.
     "Curl": ["Glibc": ["ClientFiles.swift"]],
