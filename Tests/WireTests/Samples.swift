@@ -113,6 +113,20 @@ let samples: [Sample] = [
     Sample(description: "transfer", message: .transfer(to: NodeID(2)), bytes: hex("23 02")),
     Sample(description: "transfer to anyone", message: .transfer(to: nil), bytes: hex("23 00")),
     Sample(
+        description: "forward with a trace",
+        message: .forward(
+            Forward(
+                term: Term(3), commands: [Array("hi".utf8), []],
+                traces: [Forward.Traced(place: 1, trace: trace(state: "a=1"))])),
+        bytes: hex("24 03 02 026869 00  01 01 \(traceBytes) 01 03613d31")),
+    Sample(
+        description: "note with a trace",
+        message: .note(
+            Note(
+                sender: "a", recipient: "b", channel: "c", id: RequestID(high: 1, low: 2), body: [255, 0],
+                trace: trace(isSampled: false))),
+        bytes: hex("25 0161 0162 0163 0100000000000000 0200000000000000 02ff00 \(traceBytes) 00 00")),
+    Sample(
         description: "digest request", message: .digest(.request(after: round)), bytes: hex("6e 01 030709")),
     Sample(description: "digest poll", message: .digest(.poll(round)), bytes: hex("6e 02 030709")),
     Sample(
@@ -129,20 +143,6 @@ let samples: [Sample] = [
                         DigestReport(node: NodeID(2), status: $0, isOutOfService: $0 == .missed)
                     }, majority: 5))),
         bytes: hex("6e 04 030709 01 0500000000000000 05 020001 020003 020104 020005 020006 0500000000000000")),
-    Sample(
-        description: "forward with a trace",
-        message: .forward(
-            Forward(
-                term: Term(3), commands: [Array("hi".utf8), []],
-                traces: [Forward.Traced(place: 1, trace: trace(state: "a=1"))])),
-        bytes: hex("24 03 02 026869 00  01 01 \(traceBytes) 01 03613d31")),
-    Sample(
-        description: "note with a trace",
-        message: .note(
-            Note(
-                sender: "a", recipient: "b", channel: "c", id: RequestID(high: 1, low: 2), body: [255, 0],
-                trace: trace(isSampled: false))),
-        bytes: hex("25 0161 0162 0163 0100000000000000 0200000000000000 02ff00 \(traceBytes) 00 00")),
 ]
 
 /// The trace of the examples in the Recommendation.
