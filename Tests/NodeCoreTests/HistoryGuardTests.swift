@@ -208,6 +208,13 @@ import Wire
         #expect(node.outOfService == nil)
     }
 
+    @Test mutating func `a leftover's commit index does not keep a restored member from campaigning`() {
+        node = Self.node(Self.restored)
+        node.hear(LogPosition(index: LogIndex(40), term: Term(3)), at: now, wall: Self.wall)
+        node.step(.timeout, at: now + .seconds(10), wall: Self.wall)
+        #expect(node.replica.raft.role == .preCandidate)
+    }
+
     @Test mutating func `a restored member follows a leader of that backup, but elects no leftover`() {
         node = Self.node(Self.restored)
         let earlier = HistoryStamp(origin: stamp.origin, id: HistoryID(99), since: LogIndex(4))

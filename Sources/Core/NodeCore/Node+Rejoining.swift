@@ -60,6 +60,8 @@ extension Node {
 
     /// A peer knows this entry to be committed.
     mutating func hear(_ committed: LogPosition, at now: Instant, wall: WallTime) {
+        // The peer may be left over from an earlier restore of this backup, and would block every election.
+        guard !replica.keyspace.history.isPendingRestore else { return }
         step(.committedElsewhere(committed), now, wall)
     }
 
