@@ -111,6 +111,14 @@ import Wire
         #expect(node.replica.raft.leader == NodeID(2))
     }
 
+    @Test mutating func `an empty node elects no survivor of another history`() {
+        node = Self.node(Keyspace())
+        receive(Self.voteRequest, from: 2, Self.foreign)
+        #expect(node.replica.raft.vote == nil)
+        receive(Self.voteRequest, from: 3, HistoryStamp())
+        #expect(node.replica.raft.vote == NodeID(3))
+    }
+
     @Test mutating func `a node is out of service while most voters have another history`() {
         isRejected(by: 2)
         #expect(node.outOfService == nil)

@@ -94,7 +94,12 @@ extension Node {
         guard envelope.isFromLeader || envelope.isFromCandidate else { return true }
         // Every later leader of this history has the entry with the identity.
         if let id = stamp.id { return envelope.unappliedHistoryID == id }
-        guard stamp.isPendingRestore else { return true }
+        guard stamp.isPendingRestore else {
+            // Founders that have bootstrapped again hold nothing of the old history. Their votes could elect
+            // a survivor that lacks committed entries.
+            guard replica.keyspace.appliedIndex == .zero, let id = envelope.history.id else { return true }
+            return envelope.isFromLeader || replica.firstUnappliedIdentity()?.id == id
+        }
         guard envelope.history.origin == stamp.origin else { return false }
         if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }
         // A candidate with an identity may be left over from an earlier restore of the same backup, and would
