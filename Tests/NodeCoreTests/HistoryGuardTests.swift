@@ -111,6 +111,14 @@ import Wire
         #expect(node.replica.raft.leader == NodeID(2))
     }
 
+    @Test mutating func `an empty node elects no survivor of another history`() {
+        node = Self.node(Keyspace())
+        receive(Self.voteRequest, from: 2, Self.foreign)
+        #expect(node.replica.raft.vote == nil)
+        receive(Self.voteRequest, from: 3, HistoryStamp())
+        #expect(node.replica.raft.vote == NodeID(3))
+    }
+
     @Test mutating func `a node is out of service while most voters have another history`() {
         isRejected(by: 2)
         #expect(node.outOfService == nil)
@@ -206,6 +214,13 @@ import Wire
         #expect(node.outOfService == .foreignHistory)
         receive(Self.heartbeat, from: 3, stamp)
         #expect(node.outOfService == nil)
+    }
+
+    @Test mutating func `a leftover's commit index does not keep a restored member from campaigning`() {
+        node = Self.node(Self.restored)
+        node.hear(LogPosition(index: LogIndex(40), term: Term(3)), at: now, wall: Self.wall)
+        node.step(.timeout, at: now + .seconds(10), wall: Self.wall)
+        #expect(node.replica.raft.role == .preCandidate)
     }
 
     @Test mutating func `a restored member follows a leader of that backup, but elects no leftover`() {
