@@ -97,8 +97,8 @@ extension Node {
         guard stamp.isPendingRestore else {
             // Founders that have bootstrapped again hold nothing of the old history. Their votes could elect
             // a survivor that lacks committed entries.
-            guard replica.keyspace.appliedIndex == .zero, let id = envelope.history.id else { return true }
-            return envelope.isFromLeader || replica.firstUnappliedIdentity()?.id == id
+            // A node with any entry must vote: it may be a member that crashed before it applied anything.
+            return envelope.isFromLeader || envelope.history.id == nil || replica.raft.lastIndex > .zero
         }
         guard envelope.history.origin == stamp.origin else { return false }
         if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }

@@ -36,7 +36,7 @@ private struct HeldPart {
 
 /// Claims parts of a job, runs a command for each, and reports what came of it.
 struct JobRun: ~Copyable {
-    /// How long to look for a node that answers.
+    /// How long to look for a node at the start. Once one has responded, an outage is waited out.
     private static let patience = Instant.Span.seconds(30)
     /// From SIGTERM to SIGKILL.
     private static let grace = Instant.Span.seconds(5)
@@ -50,6 +50,7 @@ struct JobRun: ~Copyable {
     private var client: ClusterClient<CurlTransport>
     /// The signal that asked this program to end.
     private var stopping: Int32?
+    private var hasConnected = false
 
     /// Works until the job is finished; throws the exit code unless it is 0.
     static func run(
@@ -118,11 +119,12 @@ struct JobRun: ~Copyable {
             do throws(ClientError) {
                 let answer = try client.perform(call)
                 outage.succeeded()
+                hasConnected = true
                 return answer
             } catch {
                 hear()
                 if stopping != nil { return nil }
-                guard Clock.now() < end else { throw CommandFailure(error) }
+                guard hasConnected || Clock.now() < end else { throw CommandFailure(error) }
                 outage.failed(error)
                 pause(until: Clock.now() + .milliseconds(250))
             }
