@@ -61,7 +61,7 @@ same "clients fail over to the right value" the-right-value "$("$PARLEY_BIN" get
 same "the others accept writes" 201 "$(status -X PUT "$(url 2)/kv/later" -d x)"
 same "verify fails" 1 "$(verify 2)"
 check "and names the node" printed '^n1 +[0-9]+ +[0-9a-f]{16} +out_of_service$'
-same "leadership is not transferred to it" 409 "$(status -X POST "$(url 2)/leader/transfer?to=n1")"
+same "leadership is not transferred to it" 409 "$(status -X POST "$(url "$(leader)")/leader/transfer?to=n1")"
 end KILL 1
 start 1
 within 10 has_metric 1 parley_state_diverged 1
