@@ -63,6 +63,7 @@ same "verify fails" 1 "$(verify 2)"
 check "and names the node" printed '^n1 +[0-9]+ +[0-9a-f]{16} +out_of_service$'
 same "leadership is not transferred to it" 409 "$(status -X POST "$(url "$(leader)")/leader/transfer?to=n1")"
 end KILL 1
+check "recover refuses its directory" grep -q "has diverged" <<<"$("$PARLEY_BIN" recover "$WORK/n1" 2>&1 || true)"
 start 1
 within 10 has_metric 1 parley_state_diverged 1
 check "it stays out of service after a restart" rejected "$(url 1)/kv/config?consistency=stale"

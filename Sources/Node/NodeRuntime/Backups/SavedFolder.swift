@@ -36,6 +36,11 @@ public struct SavedFolder: Sendable {
             guard let identity = try DataFolder(disk: disk, path: path).identity else {
                 throw StartError.failure("\(path) is no node's data folder")
             }
+            if case .diverged = try OutOfServiceMarker.read(from: path, on: disk) {
+                throw StartError.failure(
+                    "the state in \(path) has diverged from the majority's: leave it out, or delete its file "
+                        + "'diverged' if nothing better is left")
+            }
             // Without voters of its own, the replay yields only a configuration that the directory records.
             var settings = RestoreSettings(
                 dataDirectory: path, nodeName: identity.nodeName, cluster: identity.cluster, voters: [],
