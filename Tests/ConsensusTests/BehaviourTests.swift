@@ -18,6 +18,25 @@ import Testing
         #expect(held(solo.receive(3, 2, voteRequest(position(9, 1)))) == [vote(true)])
     }
 
+    @Test func `a node out of service leads only to pass on entries that no other candidate has`() {
+        var solo = Solo(term: 1, log: [1, 1])
+        solo.turn(.outOfService)
+        let shorter = voteRequest(position(1, 1), isPreVote: true)
+        _ = solo.receive(2, 2, shorter)
+        #expect(solo.raft.deadline == .never)
+        solo.now = .zero + .seconds(5)
+        _ = solo.receive(2, 2, shorter)
+        solo.turn(.timeout)
+        _ = solo.receive(2, 2, vote(true, isPreVote: true))
+        solo.sync()
+        _ = solo.receive(2, 2, vote(true))
+        solo.sync()
+        #expect(solo.raft.role == .leader)
+        let effects = solo.receive(2, 2, matched(3, after: position(2, 1)))
+        #expect(sent(effects).contains(.timeoutNow) && solo.raft.role == .follower)
+        #expect(solo.raft.deadline == .never)
+    }
+
     @Test func `a pre-vote changes nothing in the one that is asked`() {
         var solo = Solo(term: 1, log: [1])
         let before = solo.raft.hardState

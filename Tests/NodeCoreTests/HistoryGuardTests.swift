@@ -3,6 +3,7 @@ import Primitives
 import Replication
 import Store
 import Testing
+import WAL
 import Wire
 
 @testable import NodeCore
@@ -109,6 +110,18 @@ import Wire
         node = Self.node(Keyspace())
         receive(Self.heartbeat, from: 2, HistoryStamp(origin: 3, id: HistoryID(99), since: LogIndex(40)))
         #expect(node.replica.raft.leader == NodeID(2))
+    }
+
+    @Test mutating func `an empty founder elects a cofounder that has an identity`() {
+        node = Self.node(Keyspace())
+        let founders = (1...3).map { Founder(node: NodeID($0), disk: 10 + $0) }
+        var entitlement = Entitlement(
+            own: NodeID(1), peers: [NodeID(2), NodeID(3)],
+            standing: Standing(disk: 11, hasVote: true, founders: founders), newDisk: 5, at: now)
+        let testimony = Testimony(standing: .standing(Standing(disk: 12, hasVote: true, founders: founders)))
+        _ = entitlement.take(testimony, to: 1, from: NodeID(2), &node, at: now, wall: Self.wall)
+        receive(Self.voteRequest, from: 2, Self.foreign)
+        #expect(node.replica.raft.vote == NodeID(2))
     }
 
     @Test mutating func `an empty node elects no survivor of another history`() {

@@ -94,6 +94,18 @@ import Testing
         #expect(try plan(node, [cluster], others: .ownProcess) == .rejoin(as: NodeID(3), from: through[0]))
     }
 
+    @Test func `the state is copied from the leader`() throws {
+        let leader = view(of: "c", ["a": 1, "b": 2, "c": 3])
+        var follower = leader
+        (follower.node, follower.leaderURL) = ("b", Self.url("c"))
+        #expect(
+            try plan(configuration("a", join: ["b"]), [follower, leader])
+                == .rejoin(as: NodeID(1), from: Self.url("c")))
+        #expect(
+            try plan(configuration("d", join: ["b"]), [follower, leader])
+                == .join(through: [Self.url("c"), Self.url("b")], replacing: nil))
+    }
+
     @Test func `an earlier release is asked for admission`() throws {
         #expect(
             try plan(configuration("a", join: ["b"]), [], others: .unsupported)
@@ -103,6 +115,7 @@ import Testing
     @Test func `a view survives its encoding`() {
         var view = view(of: "b", ["a": 1, "b": .max], cluster: ClusterID(.max))
         (view.appliedIndex, view.checkpointIndex, view.checkpointTerm) = (LogIndex(9), LogIndex(8), Term(2))
+        view.leaderURL = Self.url("a")
         #expect(ClusterView(decoding: view.encode()) == view)
         #expect(ClusterView(decoding: Array(#"{"code":"no_such_route"}"#.utf8)) == nil)
     }

@@ -53,7 +53,7 @@ public enum Event: Sendable, Equatable {
     case hampered(Bool)
     /// This leader's line can't carry what is written.
     case overtaken
-    /// The node's state can't be trusted: it steps down and never campaigns again, but still votes.
+    /// The node's state can't be trusted: it still votes, but leads only if no other node can win.
     case outOfService
 }
 

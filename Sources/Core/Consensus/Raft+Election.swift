@@ -7,7 +7,7 @@ extension Raft {
     /// lacks what is committed.
     var isPromotable: Bool {
         (configuration.isVoter(id) || mayBeNeeded) && !abstains && log.last.isAtLeastAsUpToDate(as: floor)
-            && !isOutOfService
+            && (!isOutOfService || mustPassOnLog)
     }
 
     /// Whether the entry that takes the node's vote may need it to be committed. Thesis 4.2.2: "a server that
@@ -112,6 +112,7 @@ extension Raft {
         _ request: VoteRequest, _ message: Message, at now: Instant, into effects: inout [Effect]
     ) {
         let granted = message.term > term && !hearsLeader(at: now) && isEnough(request.last)
+        if isOutOfService, !hearsLeader(at: now), !isEnough(request.last) { blockedElection(at: now) }
         if granted && abstains { return postpone(message, at: now) }
         let body = Message.Body.voteResponse(VoteResponse(granted: granted, isPreVote: true))
         guard granted else { return send(body, to: message.from, into: &effects) }

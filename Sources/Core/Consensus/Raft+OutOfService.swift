@@ -2,14 +2,30 @@ public import Primitives
 
 // A node whose state machine can't be trusted must not lead: a leader fires timers and sends snapshots from
 // its state. Its log and its promises are unaffected, so it still votes and acknowledges entries.
+// If it alone has the newest entries, it leads just long enough to pass them on.
 
 extension Raft {
     /// Sets ``outOfServicePeers``.
     public mutating func avoid(_ peers: [NodeID]) { outOfServicePeers = peers }
 
-    /// Gives up leadership or a candidacy, and never campaigns again.
+    /// Records that this node has rejected a candidate for its shorter log. If that goes on for two election
+    /// timeouts, no node in service can win.
+    mutating func blockedElection(at now: Instant) {
+        let since = blocksElectionsSince ?? now
+        blocksElectionsSince = since
+        if now - since >= options.electionTimeout.upperBound * 2 { mustPassOnLog = true }
+    }
+
+    /// As a leader that is out of service, hands over once a successor has the whole log.
+    mutating func handOverPassedLog(at now: Instant, into effects: inout [Effect]) {
+        guard bestSuccessor(among: { [last = log.lastIndex] in $0.match == last }) != nil else { return }
+        leaveService(at: now, into: &effects)
+    }
+
+    /// Gives up leadership or a candidacy.
     mutating func leaveService(at now: Instant, into effects: inout [Effect]) {
         isOutOfService = true
+        (blocksElectionsSince, mustPassOnLog) = (nil, false)
         switch role {
         case .follower: break
         case .preCandidate: enter(.follower, term, nil, because: .preVoteLost, at: now, into: &effects)

@@ -42,8 +42,12 @@ public struct Raft: Sendable {
     public internal(set) var abstains: Bool
     /// Whether the disk keeps the node from its part, see ``Event/hampered(_:)``.
     public internal(set) var isHampered = false
-    /// Whether the node never leads again, see ``Event/outOfService``.
+    /// Whether the node avoids leading, see ``Event/outOfService``.
     public internal(set) var isOutOfService = false
+    /// Since when it has, while out of service and without a leader, rejected candidates with shorter logs.
+    var blocksElectionsSince: Instant?
+    /// Whether it campaigns although it is out of service, because no other node can win.
+    var mustPassOnLog = false
     /// The peers that are known to be out of service, and so would not accept leadership.
     public internal(set) var outOfServicePeers: [NodeID] = []
     /// Until when the node does not leave its office for a better line, since it has done so, nor hurries to
@@ -145,6 +149,7 @@ public struct Raft: Sendable {
     /// round, and news of the commit index.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         advanceLeaderCommit(at: now, into: &effects)
+        if isOutOfService, role == .leader { handOverPassedLog(at: now, into: &effects) }
         let state = HardState(term: term, vote: vote, commit: commit)
         if let persist = durability.takePersist(state, lastIndex: log.lastIndex) {
             effects.append(.persist(persist))
@@ -352,6 +357,7 @@ extension Raft {
             enter(.follower, term, node, because: .leaderFound(node), at: now, into: &effects)
         }
         leaderContact = now
+        if isOutOfService { (blocksElectionsSince, mustPassOnLog) = (nil, false) }
         isLeaderDisconnected = false
         electionDeadline = now + generator.next(in: options.electionTimeout)
         if abstains { settleVote(on: node) }

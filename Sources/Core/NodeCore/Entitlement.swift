@@ -82,6 +82,11 @@ public struct Entitlement: Sendable {
         _ testimony: Testimony?, to question: UInt64, from peer: NodeID, _ node: inout Node, at now: Instant,
         wall: WallTime
     ) -> News? {
+        if case .standing(let other)? = testimony?.standing, let disk = standing?.disk,
+            other.founders.contains(Founder(node: own, disk: disk))
+        {
+            node.historyGuard.cofounders.insert(peer)
+        }
         if recalling != nil {
             if let committed = testimony?.committed { node.hear(committed, at: now, wall: wall) }
             guard let known = testimony?.recollection, node.replica.raft.hasForgotten(known, of: peer),

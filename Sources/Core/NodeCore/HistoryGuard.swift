@@ -22,6 +22,9 @@ public struct HistoryGuard: Sendable {
     /// because most messages of that history don't show the contradiction.
     fileprivate var contradicted: HistoryID?
 
+    /// The peers that list this node's disk among the founders of their cluster.
+    var cofounders: Set<NodeID> = []
+
     var isEmpty: Bool {
         foreignPeers.isEmpty && foreignLeader == nil && claimant == nil && contradicted == nil
     }
@@ -99,6 +102,7 @@ extension Node {
             // a survivor that lacks committed entries.
             // A node with any entry must vote: it may be a member that crashed before it applied anything.
             return envelope.isFromLeader || envelope.history.id == nil || replica.raft.lastIndex > .zero
+                || historyGuard.cofounders.contains(envelope.from)
         }
         guard envelope.history.origin == stamp.origin else { return false }
         if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }

@@ -115,7 +115,7 @@ extension NodeLoop {
 
     /// The doctor's view of it.
     var serviceFigures: [any Judged] {
-        guard let outOfService else { return [] }
+        guard let outOfService else { return foreignCallerFigures }
         return [
             OutOfServiceFigures(
                 code: outOfService.code, reason: outOfService.reason, advice: outOfService.advice,

@@ -20,6 +20,8 @@ struct ClusterView: Sendable, Equatable {
     var members: [Member] = []
     /// Whether the node is in service and in contact with a leader, so that `members` is up to date.
     var isCurrent = false
+    /// The peer URL of the leader, if another node leads.
+    var leaderURL: String?
     var appliedIndex = LogIndex.zero
     /// The position of the node's newest checkpoint.
     var checkpointIndex = LogIndex.zero, checkpointTerm = Term.zero
@@ -35,6 +37,7 @@ extension ClusterView {
         json.field("cluster", cluster.description)
         json.field("cluster_name", clusterName)
         json.field("current", isCurrent)
+        json.field("leader_url", leaderURL)
         json.field("applied_index", appliedIndex.description)
         json.field("checkpoint_index", checkpointIndex.description)
         json.field("checkpoint_term", checkpointTerm.description)
@@ -66,6 +69,7 @@ extension ClusterView {
         self.init(
             node: node, cluster: ClusterID(cluster), clusterName: clusterName, isCurrent: isCurrent,
             appliedIndex: LogIndex(applied), checkpointIndex: LogIndex(index), checkpointTerm: Term(term))
+        leaderURL = json["leader_url"]?.string
         for member in members {
             guard let id = number(member["id"]), let name = member["name"]?.string,
                 let url = member["peer_url"]?.string

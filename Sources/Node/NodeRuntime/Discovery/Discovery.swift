@@ -78,6 +78,9 @@ final class Discovery: Sendable {
     func watch(until stop: Mailbox<Void>, found: () -> Void) {
         var probe = PeerProbe(configuration, process: process)
         var received: [Void] = []
+        // Peers that still know the node under its first id say so by then, which ends the search. Those of
+        // an earlier release have no other way to say it.
+        stop.wait(until: Clock.now() + .seconds(1), into: &received)
         while received.isEmpty {
             let plan = planner.plan(callers: recentCallers) { url in
                 // Each probe can take seconds, and the node waits for this thread when it stops.

@@ -35,6 +35,7 @@ extension NodeLoop {
         view.isCurrent =
             current.map { now - $0 <= configuration.electionTimeout } == true && outOfService == nil
             && !isRemoved && drain == nil
+        view.leaderURL = roster.peers.first { $0.id == replica.raft.leader }?.url
         view.appliedIndex = replica.keyspace.appliedIndex
         let checkpoint = replica.checkpoint.position
         (view.checkpointIndex, view.checkpointTerm) = (checkpoint.index, checkpoint.term)
@@ -55,9 +56,9 @@ extension NodeLoop {
         discoveryWatch.discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: cluster)
     }
 
-    /// Ends the search once the node holds something.
+    /// Ends the search once the node holds something, or a peer has recognised it as a member.
     func checkDiscoveryWatch() {
-        guard !isBlank else { return }
+        guard !isBlank || entitlement.founding?.isReplaced == true else { return }
         _ = discoveryWatch?.stop.post(())
         discoveryWatch = nil
     }

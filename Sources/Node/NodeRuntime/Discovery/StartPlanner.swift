@@ -94,6 +94,12 @@ struct StartPlanner: Sendable {
         case .view(let view):
             guard belongsHere(view, at: seed) else { return nil }
             guard view.isCurrent else { return .wait("has no leader") }
+            // The state comes from the leader, as a snapshot would: a follower's may have diverged.
+            if let url = view.leaderURL, case .view(let leader) = probe(url), leader.isCurrent,
+                leader.cluster == view.cluster
+            {
+                return plan(in: leader, at: Seed(url: url, source: seed.source), probe)
+            }
             return plan(in: view, at: seed, probe)
         }
     }
@@ -117,7 +123,7 @@ struct StartPlanner: Sendable {
         }
         if isFounder, member.id == listed.own { return .asConfigured }
         if seed.source == .join, configuration.replaces == member.name {
-            return admission(replacing: member.name)
+            return admission(through: seed, replacing: member.name)
         }
         let rejoin = StartPlan.rejoin(as: member.id, from: seed.url)
         if member.url == listed.ownMember.url || member.url == configuration.advertise { return rejoin }

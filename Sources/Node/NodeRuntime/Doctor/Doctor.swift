@@ -29,6 +29,8 @@ final class Doctor {
     var consultation: Consultation?
     /// How many questions to others how they are there were.
     var lastQuestion: UInt64 = 0
+    /// The last caller of another history that is no member.
+    var foreignCaller: (url: String, calledAt: Instant)?
     /// What this node has found out, which is good for a moment.
     var diagnosis: (found: Diagnosis, until: Instant)?
 

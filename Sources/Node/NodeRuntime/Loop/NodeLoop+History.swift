@@ -1,5 +1,6 @@
 // Rejects peers whose log belongs to another history. `HistoryGuard` decides; this is its HTTP side.
 import API
+import Findings
 import HTTP
 import HTTPServer
 import NodeCore
@@ -19,12 +20,20 @@ extension NodeLoop {
         guard let stamp = request.peerParameter("history").flatMap({ HistoryStamp($0) }),
             node.rejects(stamp, of: peer)
         else { return false }
-        refuseForeignHistory(of: peer, on: connection)
+        refuseForeignHistory(request, from: peer, on: connection)
         return true
     }
 
-    func refuseForeignHistory(of peer: NodeID, on connection: ConnectionID) {
+    func refuseForeignHistory(_ request: Request, from peer: NodeID, on connection: ConnectionID) {
         warnOfForeignHistory(of: peer)
+        if roster.member(peer) == nil,
+            let url = request.fieldText("parley-peer-url").flatMap({ ClusterMember.normalised(url: $0) })
+        {
+            if foreignCallerFigures.isEmpty {
+                report(.warning("\(url) counts this node as a member of a cluster with another history"))
+            }
+            doctor.foreignCaller = (url, now)
+        }
         let detail = "node \(roster.own) \(Self.foreignHistory): \(node.replica.keyspace.history)"
         refusePeer(connection, .misdirectedHost, detail)
     }
@@ -37,6 +46,12 @@ extension NodeLoop {
         node.noteForeignHistory(of: peer)
         warnOfForeignHistory(of: peer)
         return true
+    }
+
+    /// The doctor's view of such a caller, for as long as it keeps calling.
+    var foreignCallerFigures: [any Judged] {
+        guard let caller = doctor.foreignCaller, now - caller.calledAt < .seconds(10) else { return [] }
+        return [ForeignCallerFigures(url: caller.url)]
     }
 
     private func warnOfForeignHistory(of peer: NodeID) {

@@ -107,7 +107,7 @@ extension NodeLoop {
         if isJSON { envelope.history = node.replica.keyspace.history }
         // First, because ids mean nothing in another history: not even that the sender was removed.
         if envelope.to == roster.own, node.rejectsHistory(of: envelope) {
-            return refuseForeignHistory(of: envelope.from, on: connection)
+            return refuseForeignHistory(request, from: envelope.from, on: connection)
         }
         // To ask the node for the place would copy it.
         var place = node.links.firstIndex { $0.id == envelope.from }
