@@ -140,6 +140,11 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
         ),
         (members { gone(&$0.peers[0], .none) }, [.nodeSilent]),
         (members { gone(&$0.peers[0], .foreignHistory) }, [.foreignHistory]),
+        (
+            BackupFigures(
+                place: "/backups", interval: minute, failure: nil, age: minute, uptime: day,
+                retentionFailure: "AccessDenied"), [.backupRetentionFailed]
+        ),
         (ForeignCallerFigures(url: "http://n4:1"), [.foreignHistory]),
         (members { gone(&$0.peers[0], .stranger) }, [.wrongNode]),
         (members { gone(&$0.peers[0], .unreachable("refused")) }, [.nodeDown]),

@@ -66,7 +66,7 @@ private final class MemoryPlace: BackupPlace {
         let job = BackupJob(
             position: position,
             plan: try KeptBackups(to: "x", every: .seconds(600), count: keep) { _ in nil },
-            owner: owner, time: minute(100), changesSince: minute(99), isRepeat: false)
+            owner: owner, time: minute(100), changesSince: minute(99))
         let copy = BackupCopy(source: try store.read(position), job: job, reports: try Reports().mailbox)
         guard case .finished(_, let failure, _) = try copy.copy(to: place) else { return "not finished" }
         return failure

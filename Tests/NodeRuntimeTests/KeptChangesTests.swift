@@ -120,6 +120,12 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         #expect(try replay(ours, to: 8, isRenamed: isRenamed).contains("2 incremental files"))
     }
 
+    @Test func `a backup that was taken by hand where a file ends is recognised`() throws {
+        try write(ours, 3...4)
+        try write(ours, 5...8)
+        #expect(try replay(ours, from: 4, to: 7, isRenamed: true) == "valid")
+    }
+
     @Test func `a backup that was taken by hand is recognised by its last change`() throws {
         try write(History(label: "other", writer: 2, start: -1), 3...9)
         try write(ours, 3...6)

@@ -47,6 +47,7 @@ package struct Finding: Sendable, Equatable {
         case backupFailed = "backup_failed"
         case backupOverdue = "backup_overdue"
         case stateUnverified = "state_unverified"
+        case backupRetentionFailed = "backup_retention_failed"
         case nameNotFound = "name_not_found"
         case nameSlow = "name_slow"
         case clientsRefused = "clients_refused"

@@ -15,8 +15,6 @@ struct BackupJob: Sendable {
     let time: WallTime
     /// Unfinished incremental files from this time on may still be in progress.
     let changesSince: WallTime
-    /// Whether this process has written this snapshot before.
-    let isRepeat: Bool
 }
 
 /// A snapshot that becomes a backup.
@@ -57,8 +55,8 @@ struct BackupCopy: ~Copyable {
         let copied = own.filter { !$0.isFull }.map(\.last).max().map { LogIndex($0) }
         reports.deliver(
             .keptBackup(.began(base, copied: copied, isFirst: !own.contains(where: \.isFull)), failure: nil))
-        let exists = retentionFailure == nil ? own.contains { $0.content == name.content } : job.isRepeat
-        if !exists {
+        // Without a listing it is uploaded again: a lifecycle rule may have expired the earlier copy.
+        if !own.contains(where: { $0.content == name.content }) {
             try makeRoom(in: place, among: &own)
             try write(name, to: place)
             own.append(name)

@@ -51,10 +51,11 @@ final class Bucket: BackupPlace {
         do throws(S3Error) {
             return try list(startingWith: start, at: first)
         } catch {
-            // A virtual host takes a path-style listing for a request for an object.
+            // A virtual host takes a path-style listing for a request for an object, which may be forbidden.
             let mayBeOtherStyle =
                 first.bucketURL.hasSuffix("/")
-                ? (300..<500).contains(error.status) : error.code == "NoSuchKey"
+                ? (300..<500).contains(error.status)
+                : error.code == "NoSuchKey" || error.code == "AccessDenied"
             guard address == nil, mayBeOtherStyle, let other = settings.location.alternative,
                 let names = try? list(startingWith: start, at: other)
             else { throw error }

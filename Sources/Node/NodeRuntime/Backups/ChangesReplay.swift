@@ -81,7 +81,10 @@ struct ChangesReplay {
         }
         var text = "what is here ends at \(known.rfc3339): take a later backup, or more of its changes"
         if !pending.isEmpty { text += "; the file with entry \(next) is missing" }
-        if foreign > 0 { text += "; \(foreign) incremental files in \(directory) belong to another history" }
+        if foreign > 0 {
+            text += "; \(foreign) incremental files in \(directory) belong to another history"
+            if history == nil { text += ", or were written after an upgrade" }
+        }
         throw StartError.failure(text)
     }
 
@@ -96,7 +99,7 @@ struct ChangesReplay {
                 if name.tag == nil, let revision = revision(of: name) {
                     untaggedBackups.append((name, revision))
                 }
-            } else if name.last > base.position.index.rawValue {
+            } else if name.last >= base.position.index.rawValue {
                 // Another user's file may be unreadable. That matters only if its entries are needed.
                 var reader = ByteReader((try? read(name, upTo: ChangesFile.Header.maxBytes)) ?? [])
                 if let header = try? ChangesFile.Header(from: &reader) {
@@ -106,7 +109,7 @@ struct ChangesReplay {
                 }
             }
         }
-        let count = all.count
+        let count = all.count(where: hasLaterEntries)
         all.removeAll {
             $0.header.cluster != cluster
                 || $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew
@@ -119,6 +122,8 @@ struct ChangesReplay {
         if history == nil {
             tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
         }
+        // A file that ends with the backup only serves to tie it to a writer.
+        all = all.filter(hasLaterEntries)
         all.removeAll { candidate in
             guard let origin = candidate.header.origin else { return !tags.isEmpty }
             return !tags.contains(origin.writer)
@@ -126,6 +131,10 @@ struct ChangesReplay {
         }
         foreign = count - all.count
         return all
+    }
+
+    private func hasLaterEntries(_ candidate: Candidate) -> Bool {
+        candidate.name.last > base.position.index.rawValue
     }
 
     /// Whether the file names the backup as its base, or holds the backup's last change.

@@ -106,7 +106,7 @@ struct BackupClock {
     func figures(since start: Instant, at now: Instant) -> BackupFigures {
         BackupFigures(
             place: plan.place, interval: plan.interval, failure: failure, age: lastSuccess.map { now - $0 },
-            uptime: now - start)
+            uptime: now - start, retentionFailure: retentionFailure)
     }
 }
 
@@ -132,7 +132,12 @@ extension NodeLoop {
             report(.warning("no backup in \(clock.plan.place): it is overdue, and still being written"))
         }
         clock.isOverdue = isOverdue
-        guard checkCurrency(&clock), !clock.isCopying else { return }
+        guard checkCurrency(&clock) else {
+            // A node that has just started is current in a moment.
+            if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
+            return
+        }
+        guard !clock.isCopying else { return }
         guard clock.due <= now else {
             clock.next = min(clock.next, clock.due)
             return
@@ -154,8 +159,7 @@ extension NodeLoop {
         let job = BackupJob(
             position: newest, plan: clock.plan, owner: backupOwner(clock), time: clock.dueSince.time,
             changesSince: keptChanges?.writingSince
-                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000),
-            isRepeat: clock.written?.id.position == newest)
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
         backups.deliver(.keep(job))
     }
 

@@ -243,9 +243,11 @@ final class NodeLoop {
         // The first event is the start.
         clocks.tick(at: wall)
         metrics = NodeMetrics()
-        // Soon after the start, so that what is wrong with the folder shows.
+        // After a restart at once, before the log loses entries that no incremental file has. A new cluster
+        // gets its identity first.
+        let delay: Instant.Span = replica.keyspace.historyID == nil ? .seconds(10) : .zero
         backupClock = configuration.keptBackups.map { [startedAt] in
-            BackupClock(plan: $0, next: startedAt + min($0.interval, .seconds(10)))
+            BackupClock(plan: $0, next: startedAt + min($0.interval, delay))
         }
         room = RoomWatch(budget: configuration.memory, folder: configuration.dataDirectory)
         watches = WatchTable(at: startedAt)
