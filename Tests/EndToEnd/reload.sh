@@ -57,7 +57,7 @@ wait_ready
 signal STOP 3
 "$PARLEY_BIN" serve --name n4 --listen "127.0.0.1:$((PORT + 3))" --data-dir "$WORK/n4" --join "$(url 3)" </dev/null >"$WORK/n4.log" 2>&1 &
 PID[4]=$!
-within 10 test -d "$WORK/n4"
+within 10 get -o /dev/null "$(url 4)/livez" 2>/dev/null
 signal HUP 4
 signal CONT 3
 check "a node that gets the signal while it joins handles it afterwards" within 30 grep -q SIGHUP "$WORK/n4.log"

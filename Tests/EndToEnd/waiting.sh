@@ -27,7 +27,7 @@ for waits in "GET /kv/config/db?wait=1m&after=$revision" "GET /kv?prefix=config/
     "GET /tasks/$task?wait=1m" "GET /groups/g/assignment?worker=polls&after=999999&wait=1m" \
     "GET /inbox/n1?wait=1m&ack=auto" "GET /raft/transitions?wait=1m" "POST /locks/door/acquire?wait=1m" \
     "POST /queues/q/receive?wait=1m" "POST /tasks/claim?worker=w&kinds=a,b&wait=1m" "GET /watch?prefix=x" \
-    "GET /locks/door/watch" "GET /events?wait=1m" "GET /kv/config/db?consistency=stale&min_revision=999999&timeout=1m"; do
+    "GET /locks/door/watch" "GET /events?wait=1m"; do
     same "closed connections of $waits" released "$(raw abandon "$PORT" "${PID[1]}" "$waits")"
 done
 nobody_waits() { [ "$(get "$A/locks/door" | jq '.waiters | length')" = 0 ]; }

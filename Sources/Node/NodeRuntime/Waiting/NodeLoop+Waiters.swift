@@ -25,7 +25,7 @@ extension NodeLoop {
         // Who has vanished must not be given a message.
         if case .message = cause { server.expectLife(of: connection, within: .seconds(30)) }
         switch cause {
-        case .change, .revision, .transition, .message, .delivery: server.beginLongPoll(on: connection)
+        case .change, .transition, .message, .delivery: server.beginLongPoll(on: connection)
         // Ordinary requests that take a while: their timeout bounds them, and their clients may half-close.
         default: break
         }
