@@ -37,7 +37,7 @@ extension ClusterView {
         json.field("cluster", cluster.description)
         json.field("cluster_name", clusterName)
         json.field("current", isCurrent)
-        json.field("leader_url", leaderURL)
+        if let leaderURL { json.field("leader_url", leaderURL) }
         json.field("applied_index", appliedIndex.description)
         json.field("checkpoint_index", checkpointIndex.description)
         json.field("checkpoint_term", checkpointTerm.description)
