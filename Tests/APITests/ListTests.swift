@@ -178,10 +178,12 @@ import Testing
         small.limits.pageBytes = 1
         var context = fixture.context
         context.mayTakeLong = true
+        // The cursor of a difference holds its revisions.
+        let later = target.hasPrefix("/diff") ? "/diff?prefix=" : target
         func pages(_ api: NativeAPI) -> [JSONValue] {
             var (pages, cursor): ([JSONValue], String?) = ([], "")
             while let query = cursor, pages.count < 20,
-                case .read(let plan) = api.plan(for: request(.get, target + query)),
+                case .read(let plan) = api.plan(for: request(.get, (query.isEmpty ? target : later) + query)),
                 case .answer(let response) = api.render(
                     read: plan, keyspace: fixture.keyspace, context: context)
             {

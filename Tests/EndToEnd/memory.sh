@@ -69,5 +69,12 @@ get --retry 10 --retry-all-errors -X PUT "$(url 1)/kv/big/[1-20]" --data-binary 
 same "a page of large values ends early" "6 true" "$(get "$(url 3)/kv?prefix=big/" | jq -r '"\(.count) \(has("next"))"')"
 check "the smallest node never exceeded its 96 MiB ($(peak 3))" [ "$(peak 3)" -le 96 ]
 
+get -o /dev/null -X POST "$(url 1)/leader/transfer?to=n1"
+is_refused() { [ "$(status -X PUT "$(url 1)/kv/big/$RANDOM$RANDOM" --data-binary "@$WORK/value")" = 507 ] && ! writes; }
+fills() { for _ in $(seq 20); do is_refused && return; done; return 1; }
+check "values fill the follower's memory" within 30 fills
+get -o /dev/null -X DELETE "$(url 1)/kv?prefix=big/"
+check "deleting them frees it, although the leader has plenty" within 20 writes
+
 end TERM 3; start 3 --memory-limit 256MiB
 check "the budget grows with the limit" within 20 has_budget 2 256

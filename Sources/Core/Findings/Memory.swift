@@ -34,7 +34,7 @@ package struct MemoryFigures: Judged {
 
     /// A command for the largest category that an operator can shrink.
     private func nextStep(at url: String) -> String {
-        let compaction = "curl -X PATCH '\(url)/compaction?max_age=1h'"
+        let compaction = "curl -X PATCH '\(url)/compaction?max_age=1m'"
         let steps = [
             "history": compaction,
             "keys": "curl '\(url)/kv?delimiter=/'  # then delete keys, or raise --memory-limit",

@@ -154,11 +154,13 @@ public struct Entitlement: Sendable {
     public func missingVote(name: (NodeID) -> String) -> String? {
         guard let founding else { return nil }
         if founding.isReplaced {
-            return "its data folder has less than the node once had, and it does not hold everything yet"
+            return "its data folder has less than the node once had, and it does not hold everything yet; "
+                + "if most voters have lost their data, only parley recover and restore help"
         }
         let names = founding.awaited.map(name).joined(separator: ", ")
         return names.isEmpty
             ? "the first member is about to found the cluster"
             : "a new cluster begins when all members have said that they are empty; not yet: \(names)"
+                + " (down, or holding data)"
     }
 }

@@ -480,7 +480,7 @@ enum Help {
             The disk is full, or memory is
 
             df -h DATA-DIR ; curl "$P/kv?count"          how much is free, and how many keys there are
-            curl -X DELETE "$P/kv?prefix=tmp/" ; curl -X PATCH "$P/compaction?max_age=1h"
+            curl -X DELETE "$P/kv?prefix=tmp/" ; curl -X PATCH "$P/compaction?max_age=1m"
                                                          deletions are taken even then; what was deleted, and
                                                          history that you shorten, is free after some seconds
 

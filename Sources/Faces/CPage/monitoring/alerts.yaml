@@ -245,7 +245,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no room, on its disk or in memory."
           impact: Writes that need room are refused with 507, unless another node with a free disk can lead. Reads and deletions go on.
-          action: "GET /readyz?verbose says what is full, and where. Delete keys, shorten the history (POST /compact), or make the disk or --memory-limit larger."
+          action: "GET /readyz?verbose says what is full, and where. Delete keys, drop history (POST /compact?keep=1), or make the disk or --memory-limit larger."
       - alert: ParleyMemoryHigh
         # From seven eighths on writes that need room are refused.
         expr: parley_memory_bytes > 0.8 * parley_memory_limit_bytes

@@ -25,6 +25,9 @@ public struct KeptBackups: Sendable {
         to place: String, every interval: Instant.Span, count: Int, variables: VariableLookup
     ) throws(StartError) {
         guard !place.isEmpty else { throw .usage("--backup-to is empty: give a directory or a bucket") }
+        guard !place.utf8.contains(where: { $0 < 32 }) else {
+            throw .usage("--backup-to has a control character, such as a Windows line ending")
+        }
         (self.place, self.interval) = (place, interval)
         retention = BackupRetention(count: count, interval: interval)
         guard place.firstRange(of: "://") != nil else {

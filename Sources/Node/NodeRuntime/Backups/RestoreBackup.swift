@@ -75,6 +75,9 @@ struct LoadedBackup {
     var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
 
     mutating func returnKeys(to instant: WallTime) throws(StartError) {
+        guard keyspace.revision(notAfter: instant) != Revision(1) || keyspace.revision == Revision(1) else {
+            throw .failure("no key had been written by \(instant.rfc3339): the restore would have none")
+        }
         guard keyspace.returnKeys(to: instant) else {
             throw .failure(
                 "the history in the backup begins at \((keyspace.oldestTime ?? summary.time).rfc3339): take "
@@ -103,6 +106,8 @@ func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBa
                 bytes: offset, revision: header.revision, time: header.lastTime, keys: keyspace.count))
     } catch let error as CheckpointError {
         throw .failure("\(path) is no sound backup: \(words(error))")
+    } catch  where (try? Files.list(path)) != nil {
+        throw .failure("\(path) is a directory: name one of the .parley files in it")
     } catch {
         throw .failure("can't read the backup: \(error)")
     }

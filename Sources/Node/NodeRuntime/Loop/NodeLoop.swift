@@ -288,8 +288,10 @@ final class NodeLoop {
     private func turn() {
         let due = deadline
         poller.wait(until: due, into: &ready)
+        // A deadline may have passed long before it began to count.
+        let since = max(due, runsSince, now)
         now = Clock.now()
-        let late = now - max(due, runsSince)
+        let late = now - since
         if due > .zero, late > NodeMetrics.patience {
             metrics.wasLate(by: late)
             doctor.wasLate(by: late, at: now)

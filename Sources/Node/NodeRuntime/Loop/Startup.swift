@@ -66,6 +66,10 @@ func open<D: Disk>(
                 of: owner, restored.replica.members, startedAs: listed, guessesURL: configuration.guessesURL))
     } catch let error as StartError {
         throw error
+    } catch DataFolderError.foreign(let path, let reason) {
+        throw .failure(
+            "the data directory \(path) does not match the flags (\(reason)): --cluster-name and the names "
+                + "in --cluster must be those of its bootstrap or restore")
     } catch {
         throw .failure("\(error)")
     }

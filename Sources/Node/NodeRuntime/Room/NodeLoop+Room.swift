@@ -112,7 +112,9 @@ extension NodeLoop {
     /// Before writes are refused, the older half of the history goes; then half of what is left.
     private func giveUpHistory() {
         let keyspace = node.replica.keyspace
-        guard now >= room.compactsAt, keyspace.historyBytes > room.budget.limit / 64,
+        // The member that is short may have far less memory than this one.
+        let limit = room.obstacle.flatMap { $0.kind == .memory ? $0.bound : nil } ?? room.budget.limit
+        guard now >= room.compactsAt, keyspace.historyBytes > min(limit, room.budget.limit) / 64,
             let revision = keyspace.middleOfHistory
         else { return }
         room.compactsAt = now + .seconds(1)

@@ -19,11 +19,11 @@ struct Shortage: Equatable, Sendable {
         switch kind {
         case .memory:
             "\(node) uses \(mebibytes(present)) of the \(mebibytes(bound)) of memory that it may have "
-                + "(--memory-limit). Delete keys, shorten the history (POST /compact), or give the nodes "
+                + "(--memory-limit). Delete keys, drop history (POST /compact?keep=1), or give the nodes "
                 + "more; `parley doctor` shows what uses the memory"
         case .disk:
             "\(node) has \(mebibytes(present)) free on its disk, and needs \(mebibytes(bound)) for its log "
-                + "and the next checkpoint. Delete keys, shorten the history (POST /compact), or make the "
+                + "and the next checkpoint. Delete keys, drop history (POST /compact?keep=1), or make the "
                 + "disk larger"
         }
     }
