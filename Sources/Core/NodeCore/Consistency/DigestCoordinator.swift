@@ -45,16 +45,17 @@ struct DigestCoordinator: Sendable {
     private var settledIndex: LogIndex?
     /// The size of the state when it was last hashed.
     var stateBytes = 0
+    /// An estimate of its size now: it may have grown a lot since.
+    var presentBytes = 0
 
     init(term: Term, minInterval: Instant.Span, at now: Instant) {
         (self.term, self.minInterval, endedAt) = (term, minInterval, now)
     }
 
-    /// The time between scheduled rounds. A core hashes about 500 MB/s, so this takes about 0.5 % of one, and
-    /// a fifth of that while the log does not grow.
+    /// The time between scheduled rounds. A core hashes about 150 MB/s, so this takes about 0.3 % of one.
     func interval(isIdle: Bool) -> Instant.Span {
-        let forSize = Instant.Span.milliseconds(stateBytes / 2_500)
-        return min(isIdle ? max(minInterval * 2, forSize * 5) : max(minInterval, forSize), Self.maxInterval)
+        let forSize = Instant.Span.milliseconds(max(stateBytes, presentBytes) / 500)
+        return min(max(isIdle ? minInterval * 2 : minInterval, forSize), Self.maxInterval)
     }
 
     /// When `advance` has to be called next.

@@ -117,6 +117,9 @@ extension Node {
 
     private mutating func coordinate(_ now: Instant, _ wall: WallTime) {
         let (lastIndex, configuration) = (replica.raft.lastIndex, replica.raft.configuration)
+        consistency.coordinator[0].presentBytes =
+            replica.keyspace.logicalBytes + replica.keyspace.historyBytes
+            + replica.keyspace.coordination.byteCount
         // The leader's own report arrives at once, and may end the round.
         while let action = consistency.coordinator[0].advance(
             at: now, lastIndex: lastIndex, configuration: configuration)
