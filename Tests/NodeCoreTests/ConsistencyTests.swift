@@ -226,7 +226,7 @@ private final class Cluster {
 
     @Test func `the interval grows with the state, up to a limit`() {
         var coordinator = DigestCoordinator(term: Term(1), minInterval: .seconds(5), at: .zero)
-        for (bytes, busy, idle) in [(1_000_000, 5, 10), (100_000_000, 200, 200), (450_000_000, 900, 900)] {
+        for (bytes, busy, idle) in [(0, 5, 10), (100_000_000, 200, 200), (1 << 40, 900, 900)] {
             coordinator.stateBytes = bytes
             #expect(coordinator.interval(isIdle: false) == .seconds(busy))
             #expect(coordinator.interval(isIdle: true) == .seconds(idle))
