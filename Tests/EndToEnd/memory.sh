@@ -78,3 +78,12 @@ check "deleting them frees it, although the leader has plenty" within 20 writes
 
 end TERM 3; start 3 --memory-limit 256MiB
 check "the budget grows with the limit" within 20 has_budget 2 256
+
+# One request at a time never has more in flight than one value, however fast they follow each other.
+end_all
+rm -rf "$WORK"/n?
+NODES=1
+start 1 --memory-limit 96MiB
+wait_ready
+check "a fast client is not refused while there is memory" \
+    get --fail-early -o /dev/null -X PUT "$(url 1)/kv/fast/[1-35]" --data-binary "@$WORK/value"

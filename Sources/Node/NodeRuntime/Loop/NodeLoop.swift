@@ -311,7 +311,7 @@ final class NodeLoop {
             }
         }
         server.decrypt(into: &inbound)
-        if room.nextLook <= now { lookAtRoom() }
+        if room.nextLook <= now || (room.earlyLook <= now && hasSettledWrites) { lookAtRoom() }
         if let consultation = doctor.consultation, consultation.deadline <= now { endConsultation() }
         if datagrams.deadline <= now { datagrams.wake(at: now) }
         // After a pause those who speak in datagrams know of it now.

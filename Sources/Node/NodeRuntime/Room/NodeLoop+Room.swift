@@ -22,12 +22,24 @@ extension NodeLoop {
             node.noteFullDisks(obstacle?.kind == .disk, at: now, wall: wall)
         }
         room.obstacle = obstacle
-        let bytes = obstacle == nil ? min(room.ownRoom(state: stateBytes), sharedRoom) : 0
+        let (own, shared) = (room.ownRoom(state: stateBytes), sharedRoom)
+        let bytes = obstacle == nil ? min(own, shared) : 0
+        room.earlyLook = obstacle == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
         node.allowWrites(bytes: bytes, reserve: room.memoryReserve, at: now, wall: wall)
         tellRoom(obstacle)
         if leads, obstacle?.kind == .memory || room.used >= room.budget.warning { giveUpHistory() }
         if leads { proposeCacheBudget() }
         remark()
+    }
+
+    /// Whether everything that was admitted since the last look is in the store, and so in the memory in use.
+    /// A small allowance is then renewed early: else a fast client would be refused while there is memory.
+    var hasSettledWrites: Bool {
+        // `inout`, because reading the property would copy the node.
+        func read(_ node: inout Node) -> Bool {
+            node.replica.raft.lastIndex == node.replica.keyspace.appliedIndex
+        }
+        return requests.isEmpty && read(&node)
     }
 
     /// Why a write was refused for want of room. Where no shortage is known yet, more came since the leader's

@@ -12,6 +12,8 @@ struct RoomWatch {
     /// The memory in use at the last look.
     var used = 0
     var nextLook = Instant.zero
+    /// From when on the next look may come early; never while the allowance for writes is large.
+    var earlyLook = Instant.never
     /// Whether the log could not get its next segment.
     var isLogShort = false
     /// What this node is short of itself.
