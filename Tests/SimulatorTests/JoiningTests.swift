@@ -98,6 +98,18 @@ import WAL
         #expect(try disk.list("/data/n/checkpoints") == checkpoints)
     }
 
+    @Test func `a directory that has lost its identity file is not overwritten by a join`() throws {
+        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        try join(disk)
+        try disk.remove("/data/n/identity")
+        let standing = try Standing.read(from: "/data/n", on: disk)
+        let checkpoints = try disk.list("/data/n/checkpoints")
+        let error = #expect(throws: RestoreError.self) { try join(disk) }
+        #expect(error?.description.contains("no identity file") == true)
+        #expect(try disk.list("/data/n/checkpoints") == checkpoints)
+        #expect(try Standing.read(from: "/data/n", on: disk) == standing)
+    }
+
     @Test func `who was told that it was removed gets no vote back`() throws {
         let disk = SimulatedDisk(seed: 1, folders: ["/data"])
         try join(disk)

@@ -25,6 +25,7 @@ public func refound<D: Disk>(
                 "the data folder \(settings.dataDirectory) has data of node \(identity.nodeName): use an "
                     + "empty one")
         }
+        if try hasLostIdentity(folder, disk) { throw DataFolderError.unidentified(path: folder.path) }
         // Without a vote until everything is there. And the folder is this node's only once it has the state:
         // what is cut short before can be begun anew, and what is cut short later counts as a lost disk.
         var standing = Standing(disk: diskNumber, hasVote: false)

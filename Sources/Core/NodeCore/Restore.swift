@@ -156,17 +156,21 @@ public func restore<D: Disk>(
     }
 }
 
+/// Whether a directory without an identity holds a node's log, so that nothing in it may be removed.
+func hasLostIdentity<D: Disk>(_ folder: borrowing DataFolder<D>, _ disk: D) throws(DiskError) -> Bool {
+    let names = try disk.list(folder.path)
+    guard names.contains("log"), !names.contains("identity.tmp") else { return false }
+    return try disk.list(folder.logDirectory).contains { $0.hasSuffix(".log") }
+}
+
 /// Removes what an attempt to begin with a state has left that was cut short.
 private func removeLeftovers<D: Disk>(
     in folder: borrowing DataFolder<D>, _ disk: D
 ) throws(DataFolderError) {
     do throws(DiskError) {
-        let names = try disk.list(folder.path)
-        guard names.contains("checkpoints") else { return }
-        // Beside a log they are of somebody whose identity file is lost: nothing is taken from that one.
-        let logs = names.contains("log") ? try disk.list(folder.logDirectory) : []
-        let isSomebodys = !names.contains("identity.tmp") && logs.contains { $0.hasSuffix(".log") }
-        guard !isSomebodys else { return }
+        guard try disk.list(folder.path).contains("checkpoints"), try !hasLostIdentity(folder, disk) else {
+            return
+        }
         try CheckpointStore(disk: disk, directory: folder.checkpointDirectory).removeAll()
     } catch {
         throw .disk(error)
