@@ -45,7 +45,8 @@ extension NodeLoop {
         for link in node.links {
             let silence = now - max(link.lastHeard ?? .zero, lastCurrent)
             let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
-            let isDown = contactsAll ? isSilent : link.id == leader && link.isFailing
+            // Without a leader it is a follower only between its attempts to reach everyone.
+            let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
             if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
         }
         return unreachable
