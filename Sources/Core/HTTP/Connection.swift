@@ -316,6 +316,9 @@ extension Connection {
     /// How many bytes wait to be written.
     public var outputCount: Int { outgoing.count - written }
 
+    /// The size of the output buffer, which keeps written bytes for a while.
+    public var bufferedOutput: Int { outgoing.count }
+
     /// Lends the bytes that wait to be written.
     public func withOutput<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         unsafe outgoing.withUnsafeBytes { bytes in

@@ -43,6 +43,11 @@ extension HTTPServer {
     /// Whether the connection is open and waits for an answer, or for the rest of one.
     public func isWaiting(_ id: ConnectionID) -> Bool { answering(id) != nil }
 
+    /// Whether a stream is in progress on the connection.
+    public func isStreaming(_ id: ConnectionID) -> Bool {
+        answering(id).map { table[$0].isStreaming } ?? false
+    }
+
     /// Bytes that wait to be written to the connection; 0 if it is gone.
     public func outputCount(of id: ConnectionID) -> Int {
         table.index(of: id).map { table[$0].outputCount } ?? 0

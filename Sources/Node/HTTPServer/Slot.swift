@@ -23,6 +23,8 @@ struct Slot: ~Copyable {
     var reportsDrain = false
     /// How many bytes of a body that is still arriving count for the connection.
     var bodyBytes = 0
+    /// The connection's part of ``HTTPServer/bufferedOutput``.
+    var countedOutput = 0
     /// Whose it is, if its owner has said so; 0: nobody's.
     var account = 0
     /// Set for a connection beyond the limit, which has one of the places kept for certain requests.
@@ -177,6 +179,12 @@ extension Slot {
 
     /// Bytes that wait to be written.
     var outputCount: Int { http.outputCount }
+
+    /// Returns by how much the output buffer has grown since the last call.
+    mutating func takeOutputGrowth() -> Int {
+        defer { countedOutput = http.bufferedOutput }
+        return http.bufferedOutput - countedOutput
+    }
 
     /// Whether the client has ended its side.
     var peerHasEnded: Bool { http.peerHasEnded }

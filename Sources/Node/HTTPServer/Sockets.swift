@@ -51,6 +51,7 @@ extension HTTPServer {
 
     /// Notes that a connection must be looked at when the turn ends.
     mutating func touch(_ index: Int) {
+        bufferedOutput += table[index].takeOutputGrowth()
         guard !table[index].isTouched else { return }
         table[index].isTouched = true
         touched.append(UInt32(index))
@@ -97,6 +98,7 @@ extension HTTPServer {
         if table[index].wantsWrite {
             guard let count = table[index].write(at: moment) else { return drop(index, into: &inbox) }
             counters.bytesSent += UInt64(count)
+            bufferedOutput += table[index].takeOutputGrowth()
             self.count(count, for: index)
             surface(index, into: &inbox)
         }
@@ -137,6 +139,7 @@ extension HTTPServer {
         }
         if table[index].account > 0 { accounts[table[index].account].connections -= 1 }
         bodyBytes -= table[index].bodyBytes
+        bufferedOutput -= table[index].countedOutput
         if table[index].privacy == .handshake { table[index].socket.shutDown() }
         table.remove(index)
     }

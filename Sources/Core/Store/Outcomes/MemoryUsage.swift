@@ -14,8 +14,8 @@ package enum MemoryCategory: String, CaseIterable, Sendable {
     // The rest is not replicated.
     case entryCache = "entry_cache"
     case pendingWrites = "pending_writes"
-    case inboxes
-    /// Connections, buffers, the runtime, and freed memory that the allocator still holds.
+    case inboxes, responses
+    /// Connections, the runtime, and freed memory that the allocator still holds.
     case other
 }
 

@@ -24,6 +24,7 @@ func open<D: Disk>(
     options.heartbeatInterval = configuration.heartbeat
     options.electionTimeout = configuration.electionTimeout..<(configuration.electionTimeout * 2)
     options.maxUncommittedBytes = configuration.memory.share(of: options.maxUncommittedBytes)
+    options.maxBytesInFlight = configuration.memory.share(of: options.maxBytesInFlight)
     var settings = RestoreSettings(
         dataDirectory: configuration.dataDirectory, nodeName: configuration.name,
         cluster: owner?.cluster ?? listed.cluster, voters: isListed ? listed.members.map(\.id) : [],

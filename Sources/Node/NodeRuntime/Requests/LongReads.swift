@@ -79,6 +79,16 @@ struct LongBody: Sendable {
     /// Bytes of a part.
     static var part: Int { 128 << 10 }
 
+    /// The memory that it holds.
+    var byteCount: Int {
+        if case .bytes(let bytes, _) = source { bytes.count } else { waiting?.count ?? 0 }
+    }
+
+    /// Whether the next part has to be built, and so takes more memory.
+    var needsMemory: Bool {
+        if case .lines = source { waiting == nil } else { false }
+    }
+
     /// The next part; nil at the end.
     mutating func next() -> [UInt8]? {
         if let waiting = waiting.take() { return waiting }

@@ -88,8 +88,10 @@ extension NodeLoop {
     var hasReadyBody: Bool { !bodies.isEmpty && bodies.keys.contains { isReady($0) } }
 
     private func isReady(_ connection: ConnectionID) -> Bool {
+        guard let body = bodies[connection] else { return false }
         let unsent = server.outputCount(of: connection)
-        return bodies[connection]?.waiting == nil ? unsent < Self.streamBuffer : unsent == 0
+        guard body.waiting == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
+        return !body.needsMemory || hasResponseMemory
     }
 
     /// Bytes of a long body that may wait for a slow client.

@@ -380,6 +380,9 @@ extension NodeLoop {
     /// Gives a client what a read came to, if that is an answer.
     func take(_ answer: ReadAnswer, to plan: ReadPlan, on connection: ConnectionID) {
         switch answer {
+        case .answer(let response) where !mayBuffer(response.body.count, on: connection):
+            let detail = "too many large responses are waiting for their clients (--memory-limit)"
+            refuse(connection, .overloaded, plan.traits, detail: detail)
         case .answer(let response): self.answer(connection, response)
         case .stream(let head, let lines): stream(connection, head, .lines(lines))
         case .watch(let head, let request): beginWatch(connection, head, request, plan)

@@ -56,7 +56,9 @@ extension NodeLoop {
             switch effect {
             case .send(let token, let piece):
                 let connection = ConnectionID(number: token)
-                if !server.write(connection, piece, at: now) { giveUp(connection) }
+                if !mayBuffer(piece.count, on: connection) || !server.write(connection, piece, at: now) {
+                    giveUp(connection)
+                }
             case .end(let token):
                 server.endStream(ConnectionID(number: token), at: now, into: &inbound)
             case .compacted(let token, let format, let compact, let current):
@@ -67,9 +69,14 @@ extension NodeLoop {
         watchEffects.removeAll(keepingCapacity: true)
     }
 
-    /// A piece was not taken: the connection is gone, or it has more unsent than the watches thought.
+    /// Ends a stream whose piece was not written: the connection is gone, or too much is unsent.
     private func giveUp(_ connection: ConnectionID) {
-        guard let format = watches.format(of: connection.number) else { return }
+        guard let format = watches.format(of: connection.number) else {
+            // The table has finished with the stream, whose clean end would hide the missing piece.
+            guard server.isStreaming(connection) else { return }
+            server.close(connection)
+            return forget(connection)
+        }
         watches.remove(connection.number)
         let line = api.slowConsumerLine(format, context: context())
         server.endStream(connection, line, at: now, into: &inbound)

@@ -7,7 +7,8 @@ struct MemoryBreakdown {
     let budgets: [(category: MemoryCategory, bytes: Int)]
 
     /// What `counted` does not explain of the `used` bytes becomes the category `other`.
-    init(counted: MemoryUsage, used: Int, caches: CacheBudget, entryCache: Int, inboxes: Int) {
+    init(counted: MemoryUsage, used: Int, caches: CacheBudget, entryCache: Int, inboxes: Int, responses: Int)
+    {
         var usage = counted
         usage[.other] = max(0, used - counted.total)
         self.usage = usage
@@ -16,7 +17,7 @@ struct MemoryBreakdown {
             (.evictedKeys, caches.evictedKeys),
             (.finishedTasks, min(caches.finishedTasks, Limits.finishedTaskBytes)),
             (.finishedJobs, min(caches.finishedJobs, Limits.finishedJobBytes)),
-            (.entryCache, entryCache), (.inboxes, inboxes),
+            (.entryCache, entryCache), (.inboxes, inboxes), (.responses, responses),
         ]
     }
 

@@ -27,6 +27,9 @@ struct MemoryBudget: Sendable, Equatable {
     /// The same for writes that finish work.
     func reserve(using used: Int) -> Int { max(0, critical - used) / 4 }
 
+    /// How many bytes of responses may wait for their clients: half of the memory that is free without them.
+    func responseLimit(using used: Int) -> Int { max(limit / 16, (full - used) / 2) }
+
     /// What may wait at a time of something that usually may take so many bytes.
     func share(of usual: Int) -> Int { min(usual, max(limit / 16, 1 << 20)) }
 }

@@ -2,6 +2,7 @@
 // replica, which refuses writes by it, and to the other nodes.
 import API
 import Consensus
+import HTTPServer
 import NodeCore
 import Platform
 import Primitives
@@ -111,6 +112,21 @@ extension NodeLoop {
             room.nextTrim = now + .seconds(1)
         }
         room.ownMemory = room.ownRoom(state: state) < 1 << 20 ? memoryShortage : nil
+        room.responseLimit = room.budget.responseLimit(using: room.used - responseBytes)
+    }
+
+    /// The memory of responses that clients have not read yet.
+    private var responseBytes: Int { bodies.values.reduce(server.bufferedOutput) { $0 + $1.byteCount } }
+
+    /// Whether further responses may be built. Slow clients could otherwise take the node past its limit.
+    var hasResponseMemory: Bool {
+        // The first test saves the sum over all long bodies.
+        server.bufferedOutput < room.responseLimit && responseBytes < room.responseLimit
+    }
+
+    /// Whether a connection may get more output. A little is always allowed, so that small reads go on.
+    func mayBuffer(_ count: Int, on connection: ConnectionID) -> Bool {
+        server.outputCount(of: connection) + count <= 4 << 10 || hasResponseMemory
     }
 
     /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state
@@ -148,10 +164,11 @@ extension NodeLoop {
     /// What the memory in use at the last look is used for.
     var memoryBreakdown: MemoryBreakdown {
         var counted = node.replica.memoryUsage
-        counted[.inboxes] = inboxes.byteCount
+        (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, responseBytes)
         return MemoryBreakdown(
             counted: counted, used: room.used, caches: node.replica.keyspace.coordination.budget,
-            entryCache: node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity)
+            entryCache: node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity,
+            responses: room.responseLimit)
     }
 
     var checkpointStore: CheckpointStore<PosixDisk> {

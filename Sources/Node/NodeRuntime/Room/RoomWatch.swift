@@ -33,6 +33,8 @@ struct RoomWatch {
     var lowOverhead = 0
     /// The memory in use when the checkpoint that is being written began.
     var usedAtFreeze = 0
+    /// See ``MemoryBudget/responseLimit(using:)``.
+    var responseLimit = Int.max
     /// The most that the state has ever taken.
     var peakState = 0
     /// Derives the budget of the replicated caches.

@@ -45,7 +45,8 @@ extension NodeLoop {
         seatLines.beginTurn()
         for connection in streams.takeDue(at: now) {
             let step = streams.step(
-                connection, canTake: server.outputCount(of: connection) <= Streams.unsent,
+                connection,
+                canTake: server.outputCount(of: connection) <= Streams.unsent && mayBuffer(0, on: connection),
                 isStopping: drain?.handedOver == true, at: now)
             guard let step else { continue }
             if !step.lines.isEmpty, !server.write(connection, step.lines, at: now) {

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Clients that do not read their responses can't take a node past its memory limit, and a watch loses nothing meanwhile.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "$0")/lib.sh"
+NODES=1
+metric() { get "$(url 1)/metrics" | awk -v name="$1" '$1 == name { printf "%d", $2 }'; }
+unread() { metric 'parley_memory_category_bytes{category="responses"}'; }
+peak() { awk '/VmHWM/ { most = $2 } /RssFile/ { print int((most - $2) / 1024) }' "/proc/${PID[1]}/status"; }
+put() { head -c "$2" /dev/zero | tr '\0' x | get --retry 10 --retry-all-errors -o /dev/null -X PUT "$(url 1)/kv/$1" --data-binary @-; }
+begin() { end_all; rm -rf "$WORK/n1"; start 1 --memory-limit 128MiB; wait_ready; put small 1; }
+connections=()
+stall() { # stall COUNT TARGET [HEADER]: sends requests whose responses are never read
+    local n connection
+    for ((n = 0; n < $1; n++)); do
+        exec {connection}<>"/dev/tcp/127.0.0.1/$PORT"
+        printf 'GET %s HTTP/1.1\r\nHost: 127.0.0.1\r\n%s\r\n\r\n' "$2" "${3:-Accept: */*}" >&"$connection"
+        connections+=("$connection")
+    done
+}
+release() { local connection; for connection in "${connections[@]}"; do exec {connection}>&-; done; connections=(); }
+is_rejected() { [ "$(curl -s -m 10 "$(url 1)$1" | jq -r .code 2>/dev/null)" = overloaded ]; }
+is_freed() { [ "$(unread)" -lt 100000 ]; }
+
+begin
+put 'big/[1-12]' 1000000
+stall 40 '/kv?prefix=big/'
+check "beside 40 unread lists a large read is rejected" within 8 is_rejected /kv/big/1
+same "a small one is served" x "$(get "$(url 1)/kv/small")"
+same "and so is a write" 201 "$(status -X PUT "$(url 1)/kv/other" -d 1)"
+release
+check "the memory is freed when the clients leave" within 10 is_freed
+same "and large reads are served again" 1000000 "$(get "$(url 1)/kv/big/1" | wc -c)"
+stall 200 '/kv?prefix=big/' 'Accept: application/x-ndjson'
+check "unread NDJSON lists stop at the bound too" within 8 is_rejected /kv/big/1
+release
+same "and a list that had to wait is complete" 12 \
+    "$(get -m 30 -H 'Accept: application/x-ndjson' "$(url 1)/kv?prefix=big/" | grep -c '"key"')"
+check "the node stayed within its 128 MiB ($(peak))" [ "$(peak)" -le 128 ]
+
+begin
+from=$(($(get "$(url 1)/kv/small" -o /dev/null -w '%header{parley-revision}') + 1))
+timeout 60 "$PARLEY_BIN" watch --prefix w/ --from "$from" --max 10 --json --endpoints "$(url 1)" >"$WORK/watch" 2>"$WORK/watch.err" &
+watch=$!
+stall 300 '/watch?prefix=w/'
+put 'w/[1-10]' 500000
+sleep 1
+check "beside 300 unread watches the node stayed within its 128 MiB ($(peak))" [ "$(peak)" -le 128 ]
+check "parley watch goes on" wait "$watch"
+same "and reports every change once" "$(seq -f w/%g 10 | xargs)" "$(jq -r '.events[]?.key' "$WORK/watch" | xargs)"
+release
