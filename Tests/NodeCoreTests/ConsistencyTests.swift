@@ -231,7 +231,5 @@ private final class Cluster {
             #expect(coordinator.interval(isIdle: false) == .seconds(busy))
             #expect(coordinator.interval(isIdle: true) == .seconds(idle))
         }
-        (coordinator.stateBytes, coordinator.presentBytes) = (0, 100_000_000)
-        #expect(coordinator.interval(isIdle: false) == .seconds(200))
     }
 }

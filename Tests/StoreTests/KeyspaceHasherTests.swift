@@ -6,7 +6,7 @@ import Testing
 @Suite struct KeyspaceHasherTests {
     private func digest(_ keyspace: Keyspace) -> UInt64 {
         var hasher = KeyspaceHasher(keyspace)
-        return hasher.finish().value
+        return hasher.finish()
     }
 
     /// Nodes of different releases compare digests. If this fails, the change needs a new format level.
@@ -63,12 +63,12 @@ import Testing
         for number in 0..<20 { keyspace.put("k\(number)", String(repeating: "v", count: 100_000)) }
         let expected = digest(keyspace)
         var hasher = KeyspaceHasher(keyspace)
-        var (steps, result): (Int, KeyspaceDigest?) = (0, nil)
+        var (steps, result): (Int, UInt64?) = (0, nil)
         while result == nil {
             keyspace.put("k19", "\(steps)")
             result = hasher.step()
             steps += 1
         }
-        #expect(steps > 5 && result?.value == expected)
+        #expect(steps > 5 && result == expected)
     }
 }

@@ -6,18 +6,18 @@ public import Wire
 
 /// Records the peers whose log belongs to another history. Raft compares only indexes and terms, so it would
 /// merge two such logs without noticing.
-public struct HistoryGuard: Sendable {
+struct HistoryGuard: Sendable {
     /// How long a silent leader still counts as this node's.
     static let leaderTimeout = Instant.Span.seconds(3)
 
     /// The members that were last seen with another history.
-    public fileprivate(set) var foreignPeers: [NodeID] = []
+    fileprivate(set) var foreignPeers: [NodeID] = []
     /// The leader of another history, while this node has no leader. It may be no member of this history.
     fileprivate var foreignLeader: NodeID?
     /// A node of another history that counts this sole voter as a member of its cluster.
     ///
     /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
-    public fileprivate(set) var claimant: NodeID?
+    fileprivate(set) var claimant: NodeID?
     /// The identity of a leader whose log contradicts this node's unapplied identity. It is remembered,
     /// because most messages of that history don't show the contradiction.
     fileprivate var contradicted: HistoryID?

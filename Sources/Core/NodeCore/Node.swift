@@ -44,7 +44,7 @@ public struct Node: Sendable {
     public internal(set) var consistency: ConsistencyState
 
     /// The peers that have another history.
-    public internal(set) var historyGuard = HistoryGuard()
+    var historyGuard = HistoryGuard()
 
     /// What a node does that has lost its disk.
     var rejoining: Rejoining?

@@ -1,7 +1,6 @@
 public import Consensus
 public import Primitives
 public import Replication
-public import Store
 public import Wire
 
 /// What the owner of a ``Node`` calls a request of a peer that awaits its answer.
@@ -42,7 +41,7 @@ public enum NodeEvent: Sendable {
     /// A peer's snapshot can't be had.
     case fetchFailed(id: UInt64)
     /// The state that was frozen for this round has been hashed; nil if that was aborted.
-    case hashed(DigestRound, KeyspaceDigest?)
+    case hashed(DigestRound, UInt64?)
 }
 
 /// What a ``Node`` asks of its owner, to be carried out in the order given.

@@ -1,3 +1,4 @@
+import Primitives
 package import Store
 
 /// A set of key ranges that finds those containing a key. Insertion and removal take logarithmic time.
@@ -16,7 +17,7 @@ package struct IntervalTree: Sendable {
     private var nodes: [Node] = []
     private var free: [Int] = []
     private var root: Int?
-    private var insertions: UInt64 = 0
+    private var priorities = SeededGenerator(seed: 0)
 
     package init() {}
 
@@ -25,7 +26,7 @@ package struct IntervalTree: Sendable {
     /// Adds a range, which must not be in the set.
     package mutating func insert(_ range: KeyRange) {
         let index = free.popLast() ?? nodes.count
-        let node = Node(range: range, priority: nextPriority(), farthest: index)
+        let node = Node(range: range, priority: priorities.next(), farthest: index)
         if index == nodes.count { nodes.append(node) } else { nodes[index] = node }
         let (lower, upper) = split(root, at: range)
         root = merge(merge(lower, index), upper)
@@ -94,14 +95,6 @@ package struct IntervalTree: Sendable {
         nodes[index].right = right
         nodes[index].farthest = farthest
         return index
-    }
-
-    /// SplitMix64 of a counter: balanced like random numbers, and reproducible.
-    private mutating func nextPriority() -> UInt64 {
-        insertions &+= 0x9e37_79b9_7f4a_7c15
-        var bits = (insertions ^ insertions >> 30) &* 0xbf58_476d_1ce4_e5b9
-        bits = (bits ^ bits >> 27) &* 0x94d0_49bb_1331_11eb
-        return bits ^ bits >> 31
     }
 
     private static func precedes(_ a: KeyRange, _ b: KeyRange) -> Bool {

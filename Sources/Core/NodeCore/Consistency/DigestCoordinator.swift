@@ -43,18 +43,16 @@ struct DigestCoordinator: Sendable {
     private var endedAt: Instant
     /// The index of the last round, if it left nothing open.
     private var settledIndex: LogIndex?
-    /// The size of the state when it was last hashed.
+    /// About the bytes that a round has to hash.
     var stateBytes = 0
-    /// An estimate of its size now: it may have grown a lot since.
-    var presentBytes = 0
 
     init(term: Term, minInterval: Instant.Span, at now: Instant) {
         (self.term, self.minInterval, endedAt) = (term, minInterval, now)
     }
 
-    /// The time between scheduled rounds. A core hashes about 150 MB/s, so this takes about 0.3 % of one.
+    /// The time between scheduled rounds. It grows with the state, so that their average cost does not.
     func interval(isIdle: Bool) -> Instant.Span {
-        let forSize = Instant.Span.milliseconds(max(stateBytes, presentBytes) / 500)
+        let forSize = Instant.Span.milliseconds(stateBytes / 500)
         return min(max(isIdle ? minInterval * 2 : minInterval, forSize), Self.maxInterval)
     }
 

@@ -117,9 +117,7 @@ extension Node {
 
     private mutating func coordinate(_ now: Instant, _ wall: WallTime) {
         let (lastIndex, configuration) = (replica.raft.lastIndex, replica.raft.configuration)
-        consistency.coordinator[0].presentBytes =
-            replica.keyspace.logicalBytes + replica.keyspace.historyBytes
-            + replica.keyspace.coordination.byteCount
+        consistency.coordinator[0].stateBytes = replica.keyspace.checkpointBytes
         // The leader's own report arrives at once, and may end the round.
         while let action = consistency.coordinator[0].advance(
             at: now, lastIndex: lastIndex, configuration: configuration)
@@ -200,12 +198,9 @@ extension Node {
         pending.append(.consistency(.hash(keyspace, consistency.round)))
     }
 
-    mutating func hashed(_ round: DigestRound, _ digest: KeyspaceDigest?, _ now: Instant, _ wall: WallTime) {
+    mutating func hashed(_ round: DigestRound, _ digest: UInt64?, _ now: Instant, _ wall: WallTime) {
         guard round == consistency.round, consistency.status == .hashing else { return }
-        consistency.status = digest.map { .digest($0.value) } ?? .aborted
-        if let digest, !consistency.coordinator.isEmpty {
-            consistency.coordinator[0].stateBytes = digest.bytes
-        }
+        consistency.status = digest.map { .digest($0) } ?? .aborted
         report(now, wall)
     }
 

@@ -1,16 +1,5 @@
 import Primitives
 
-/// The digest of a whole state, and the number of bytes that went into it.
-public struct KeyspaceDigest: Sendable, Equatable {
-    /// Equal on all healthy replicas at the same log index.
-    public let value: UInt64
-    /// A measure of what it cost to compute.
-    public let bytes: Int
-
-    /// Creates a digest.
-    public init(value: UInt64, bytes: Int) { (self.value, self.bytes) = (value, bytes) }
-}
-
 /// Hashes a frozen keyspace in small steps.
 ///
 /// It hashes the bytes of the state's checkpoint. So it covers exactly what survives a restart or a snapshot,
@@ -21,13 +10,12 @@ public struct KeyspaceHasher: Sendable {
     private var keyspace: Keyspace?
     private var writer: CheckpointWriter?
     private var hash = WordHash()
-    private var bytes = 0
 
     /// Starts with the state as it is now.
     public init(_ keyspace: Keyspace) { self.keyspace = keyspace }
 
     /// Does about one block's worth of work. Returns the digest when the whole state has been read.
-    public mutating func step() -> KeyspaceDigest? {
+    public mutating func step() -> UInt64? {
         if keyspace?.isHistoryComplete == false {
             keyspace?.putIntoHistory(4_096)
             return nil
@@ -39,9 +27,9 @@ public struct KeyspaceHasher: Sendable {
             }
             writer = CheckpointWriter(keyspace, cluster: ClusterID(0))
         }
-        let end = bytes + CheckpointFormat.blockCount
-        while bytes < end {
-            guard let chunk = writer?.next() else { return KeyspaceDigest(value: hash.value, bytes: bytes) }
+        var bytes = 0
+        while bytes < CheckpointFormat.blockCount {
+            guard let chunk = writer?.next() else { return hash.value }
             unsafe chunk.withUnsafeBytes { unsafe hash.add($0) }
             bytes += chunk.count
         }
@@ -49,7 +37,7 @@ public struct KeyspaceHasher: Sendable {
     }
 
     /// Does all the remaining work at once.
-    public mutating func finish() -> KeyspaceDigest {
+    public mutating func finish() -> UInt64 {
         while true {
             if let digest = step() { return digest }
         }

@@ -71,6 +71,12 @@ struct RowFootprint: Sendable, Equatable {
 }
 
 extension Keyspace {
+    /// About the bytes of keys, history and coordination rows, without their overhead in memory.
+    package var stateBytes: Int { logicalBytes + historyBytes + coordination.byteCount }
+
+    /// About the size of a checkpoint.
+    package var checkpointBytes: Int { stateBytes + 24 * count }
+
     /// The memory that the replicated state uses. Takes constant time.
     package var memoryUsage: MemoryUsage {
         let rows = coordination.footprint

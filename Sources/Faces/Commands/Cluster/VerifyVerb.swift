@@ -43,11 +43,6 @@ struct VerifyVerb: ParsableCommand {
                 return Terminal.printable(value.string?.rawBytes ?? value.serialized())
             }
         }
-        let rows = [fields.map { $0.uppercased() }] + cells
-        let widths = fields.indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
-        for row in rows {
-            let padded = zip(row.dropLast(), widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }
-            Terminal.line((padded + row.suffix(1)).joined(separator: "  "))
-        }
+        Terminal.write(Terminal.table([fields.map { $0.uppercased() }] + cells).rawBytes)
     }
 }

@@ -38,7 +38,6 @@ extension Simulation {
 extension SimulatedNode {
     /// About what its store holds.
     fileprivate var stateBytes: Int {
-        guard let keyspace = core?.replica.keyspace else { return 0 }
-        return keyspace.logicalBytes + keyspace.historyBytes + keyspace.coordination.byteCount
+        core?.replica.keyspace.stateBytes ?? 0
     }
 }

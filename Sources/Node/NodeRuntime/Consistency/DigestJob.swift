@@ -23,7 +23,7 @@ final class DigestJob: Sendable {
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
     /// Works a quarter of the time. Returns nil if the job was cancelled or memory ran short.
-    private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> KeyspaceDigest? {
+    private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> UInt64? {
         while !isCancelled.load(ordering: .relaxed), hasMemory() {
             let start = Clock.now()
             if let digest = hasher.step() { return digest }

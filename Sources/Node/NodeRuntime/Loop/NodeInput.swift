@@ -5,7 +5,6 @@ import PeerTransport
 import Platform
 import Primitives
 import Replication
-import Store
 
 /// What the other threads tell the node loop.
 enum NodeInput: Sendable {
@@ -40,7 +39,7 @@ enum NodeInput: Sendable {
     /// The file of who asked for what can't be written, can again, or was reopened.
     case audit(NodeNews)
     /// A frozen state was hashed; nil if that was aborted.
-    case hashed(DigestRound, KeyspaceDigest?)
+    case hashed(DigestRound, UInt64?)
 }
 
 extension Mailbox {

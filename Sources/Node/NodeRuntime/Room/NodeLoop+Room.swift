@@ -60,10 +60,7 @@ extension NodeLoop {
     // MARK: Memory
 
     /// About the bytes that the store holds.
-    private var stateBytes: Int {
-        let keyspace = node.replica.keyspace
-        return keyspace.logicalBytes + keyspace.historyBytes + keyspace.coordination.byteCount
-    }
+    private var stateBytes: Int { node.replica.keyspace.stateBytes }
 
     private var sharedRoom: Int {
         room.sharedRoom(
@@ -178,7 +175,7 @@ extension NodeLoop {
     // MARK: Disk
 
     /// About the size of the next checkpoint.
-    private var checkpointBytes: Int { stateBytes + 24 * node.replica.keyspace.count }
+    private var checkpointBytes: Int { node.replica.keyspace.checkpointBytes }
 
     /// There must always be room for the log's next segment, and for a checkpoint, without which the log
     /// would never get shorter again.
