@@ -83,4 +83,4 @@ check "retention catches up" within 10 count_is a 2
 end KILL 1
 
 start 1 --backup-to "http://127.0.0.1/a b"
-check "what is no bucket is rejected" within 5 logged "a bucket is written https://host/bucket/folder"
+check "what is no bucket is rejected" within 5 logged "a bucket is written https://host/bucket/prefix"

@@ -47,7 +47,7 @@ check "the leader is taken out of service" within 15 has_metric 1 parley_out_of_
 check "and another node leads" within 5 is_led_by_another 1
 for pid in "$watch" "$stream" "$poll"; do check "a waiting client is released" within 3 has_ended "$pid"; done
 check "the watch is sent to another node" grep -q out_of_service "$WORK/watch"
-check "the long poll is told why" grep -q out_of_service "$WORK/poll"
+check "the long poll gets the reason" grep -q out_of_service "$WORK/poll"
 check "it rejects reads" rejected "$(url 1)/kv/config"
 check "stale reads" rejected "$(url 1)/kv/config?consistency=stale"
 check "writes" rejected -X PUT "$(url 1)/kv/other" -d x

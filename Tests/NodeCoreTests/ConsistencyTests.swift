@@ -138,7 +138,7 @@ private final class Cluster {
     }
 
     @Test(arguments: [(2, 0), (3, 0), (1, 1), (4, 0)])
-    func `without a majority nobody is taken out`(voters: Int, learners: Int) {
+    func `without a majority no node is taken out`(voters: Int, learners: Int) {
         let cluster = Cluster(voters: voters, learners: learners)
         // Two against two, or all differ.
         for node in cluster.nodes.indices {

@@ -27,7 +27,8 @@ import Testing
         ("https://b.s3-eu-west-1.amazonaws.com", "/", "eu-west-1"),
         ("https://b.s3.amazonaws.com", "/", "us-east-1"), ("http://127.0.0.1:9000", "/b", "us-east-1"),
     ])
-    func `the host tells the style and the region`(origin: String, bucket: String, region: String) throws {
+    func `the host determines the style and the region`(origin: String, bucket: String, region: String) throws
+    {
         #expect(try location("\(origin)/b/p") == "\(origin)\(bucket) \(origin)/b/p/f \(region)")
     }
 

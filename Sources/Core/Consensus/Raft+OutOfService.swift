@@ -8,8 +8,8 @@ extension Raft {
     /// Sets ``outOfServicePeers``.
     public mutating func avoid(_ peers: [NodeID]) { outOfServicePeers = peers }
 
-    /// Records that this node has rejected a candidate for its shorter log. If that goes on for two election
-    /// timeouts, no node in service can win.
+    /// Records that this node has rejected a candidate for its shorter log. If that goes on for twice the
+    /// longest election timeout, no node in service can win.
     mutating func blockedElection(at now: Instant) {
         let since = blocksElectionsSince ?? now
         blocksElectionsSince = since

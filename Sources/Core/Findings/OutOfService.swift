@@ -16,7 +16,7 @@ package struct OutOfServiceFigures: Judged {
         var finding = Finding(
             .nodeDiverged, .critical, "\(witness.node) is out of service: \(reason); \(advice).",
             on: [witness.node], [Fact("data_directory", directory)],
-            effect: "It rejects client requests with 503 and does not lead. Its data are kept.",
+            effect: "It rejects client requests with 503. Its data are kept.",
             next: "mv \(quoted(path)) \(quoted(path + ".old"))  # on \(witness.node), while it is stopped")
         finding.code = code
         return [finding]

@@ -154,7 +154,7 @@ public struct Entitlement: Sendable {
     public func missingVote(name: (NodeID) -> String) -> String? {
         guard let founding else { return nil }
         if founding.isReplaced {
-            return "its data folder has less than the node once had, and it does not hold everything yet; "
+            return "its data directory has less than the node once had, and it does not hold everything yet; "
                 + "if most voters have lost their data, only parley recover and restore help"
         }
         let names = founding.awaited.map(name).joined(separator: ", ")

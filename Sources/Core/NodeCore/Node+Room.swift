@@ -6,8 +6,8 @@ extension Node {
     /// happens.
     public mutating func dropState() { replica.dropState() }
 
-    /// So many bytes of writes that need room may be taken until this is told again, and `reserve` bytes of
-    /// writes that finish work.
+    /// Sets how many bytes of writes are admitted until the next call: `bytes` of those that add data, and
+    /// `reserve` of those that finish work.
     public mutating func allowWrites(bytes: Int, reserve: Int = .max, at now: Instant, wall: WallTime) {
         replica.allowReserve(bytes: reserve)
         step(.memory(room: bytes), now, wall)

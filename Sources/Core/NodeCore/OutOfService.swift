@@ -1,8 +1,7 @@
 public import Primitives
 import Replication
 
-/// Why a node has stopped serving clients. It keeps its data and its diagnostics, and stays out of service
-/// until an operator acts.
+/// Why a node has stopped serving clients. It keeps its data and its diagnostics.
 public enum OutOfService: Sendable, Equatable {
     /// Its state differed from the majority's at this log index.
     case diverged(at: LogIndex)
@@ -47,7 +46,7 @@ public enum OutOfService: Sendable, Equatable {
 }
 
 extension Node {
-    /// Takes the node out of service for the rest of its process. The first reason stays.
+    /// Takes the node out of service for the rest of its process. Only `foreignHistory` can be replaced.
     public mutating func takeOutOfService(_ reason: OutOfService, at now: Instant, wall: WallTime) {
         guard outOfService == nil || outOfService == .foreignHistory else { return }
         outOfService = reason

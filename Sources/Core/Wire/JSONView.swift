@@ -112,7 +112,7 @@ extension PeerMessage {
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
         case "note", "forward_refused", "digest":
-            // These answer or accompany requests of a node's own, which nobody can make up by hand.
+            // These refer to a node's own requests, so a hand-written one has no meaning.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")
         default:
             self = .consensus(

@@ -46,7 +46,7 @@ extension Keyspace {
     }
 
     /// Makes this the first state of a restored cluster. The old history is dropped, so a client that
-    /// resumes from one of its revisions is told that this was compacted.
+    /// resumes from one of its revisions gets the error `compacted`.
     ///
     /// - Parameter maxLevel: the highest level that the new cluster may use. Without identities, counters
     ///   can only move by a fixed gap.

@@ -296,7 +296,7 @@ enum Help {
             sync for revocation= (30s). join and sync begin the ttl anew; who is 404 not_a_member stops all work.
             tokens tells for each of the partitions since which generation it is owned: newer than all before. Give it
             to what the work changes, or ask: curl "$P/groups/g/check?partition=3&token=817"     412 fence_stale
-            A join with hold and no lease replaces a member of that name, which is told member_fenced and must stop.
+            A join with hold and no lease replaces a member of that name, which gets member_fenced and must stop.
 
             """
         ),

@@ -6,31 +6,31 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Saves what is left when most nodes are lost for good, and lets an administrator in again.
+/// Recovers data after a permanent loss of quorum, or restores an administrator's access.
 struct RecoverCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Save what is left of a cluster, or let an administrator in again.",
+        abstract: "Recover a cluster's data, or restore an administrator's access.",
         discussion: """
               parley recover /data/n1 /mnt/old/n3
               parley recover /data/n1 /mnt/old/n3 --backup last.parley
 
-            For when most nodes are lost for good, and the others can do nothing without them. Stop what \
-            is left, bring the folders to one machine, and begin a new cluster with the backup: see \
-            parley restore. The folders stay as they are.
+            Use this after a permanent loss of quorum. Stop the remaining nodes, copy their data \
+            directories to one machine, and start a new cluster from the backup: see parley restore. The \
+            directories are not changed.
 
               parley recover /var/lib/parley --administrator root
 
-            For when no administrator has a password or a token any more: on a machine where a node runs, \
-            whoever may read its data folder gets a new token, for a user that is made if there is none.
+            Use this when no administrator has a password or a token. It needs read permission on the data \
+            directory of a running node, and prints a new token. The user is created if it is missing.
             """)
 
-    @Argument(help: "The data folders that are left.") var folders: [String]
-    @Option(help: ArgumentHelp("Save what the best of them holds in this file.", valueName: "file"))
+    @Argument(help: "The remaining data directories.") var folders: [String]
+    @Option(help: ArgumentHelp("Write the most complete one to this backup file.", valueName: "file"))
     var backup: String?
     @Option(
         help: ArgumentHelp(
-            "Make this user an administrator of the cluster that runs, and tell a token for it.",
+            "Make this user an administrator of the running cluster, and print a token for it.",
             valueName: "name"))
     var administrator: String?
     @OptionGroup(title: "Connection, for --administrator") var connection: ClientOptions
@@ -38,7 +38,8 @@ struct RecoverCommand: ParsableCommand {
     func run() throws {
         if let administrator {
             guard folders.count == 1, backup == nil else {
-                throw CommandFailure.usage("--administrator takes one folder, of a node that runs here")
+                throw CommandFailure.usage(
+                    "--administrator takes one data directory, of a node that runs here")
             }
             return try connection.makeAdministrator(administrator, by: folders[0])
         }

@@ -123,7 +123,7 @@ struct Serve: ParsableCommand {
     struct BackupSettings: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "A folder, or a bucket of an S3 store (s3://bucket/prefix or a URL), into which the node "
+                "A directory, or an S3 bucket (s3://bucket/prefix or a URL), into which the node "
                     + "writes backups by itself: best not on this machine. (default: none)",
                 valueName: "place"))
         var backupTo: String?

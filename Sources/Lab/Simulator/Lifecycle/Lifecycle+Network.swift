@@ -78,7 +78,7 @@ extension LifecycleSimulation {
             let sender = call.sender
             if reason == .foreignHistory { sender.node.noteForeignHistory(of: call.peer) }
             if reason == .removed, !sender.node.isRemoved {
-                self.trace("\(sender.summary) is told by \(receiver.summary) that it was removed")
+                self.trace("\(sender.summary) learns from \(receiver.summary) that it was removed")
                 sender.node.leave(as: call.peer, at: self.now, wall: self.wall(sender.machine))
             }
             call.failed(true)

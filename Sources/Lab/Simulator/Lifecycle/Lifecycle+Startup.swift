@@ -47,7 +47,7 @@ extension LifecycleSimulation {
         guard machine.replaces == nil, let member = keyspace.memberList.member(named: machine.name) else {
             return requestAdmission(of: machine, at: source)
         }
-        // A founder under its first id needs no checkpoint: the others tell it that it has lost a disk.
+        // A founder under its first id needs no checkpoint: it learns of its lost disk from the others.
         if founders.count > 1, founderIDs.contains(member.id) { return launch(machine) }
         let isNew = member.id == admitted
         record(isNew ? .join : .rejoinFromCheckpoint, machine)

@@ -38,7 +38,7 @@ public struct RecoveryAssessment: Sendable {
         let exclusions = all.indices.map { Self.exclusion(of: $0, in: all, configuration) }
         self.exclusions = exclusions
         let doubt =
-            "the last writes may have been on the others alone, and nobody can say whether any are missing."
+            "the last writes may have been on the others alone, so some may be missing."
         guard let configuration else {
             (isComplete, verdict) = (false, "The directories do not record who the voters were: \(doubt)")
             return

@@ -87,7 +87,7 @@ struct S3Location: Equatable, Sendable {
 
 private struct SplitURL {
     static let malformed = BackupError(
-        "a bucket is written https://host/bucket/folder, https://bucket.host/folder or s3://bucket/folder, "
+        "a bucket is written https://host/bucket/prefix, https://bucket.host/prefix or s3://bucket/prefix, "
             + "in letters, digits and .-_~")
 
     let scheme, host: String

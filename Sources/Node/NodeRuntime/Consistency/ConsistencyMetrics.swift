@@ -9,7 +9,7 @@ struct ConsistencyMetrics {
 
     init(_ metrics: inout Metrics) {
         outOfService = metrics.gauge(
-            "parley_out_of_service", help: "1 if the node rejects clients until an operator acts.")
+            "parley_out_of_service", help: "1 if the node rejects clients because of its data.")
         diverged = metrics.gauge(
             "parley_state_diverged",
             help: "1 if this replica differs from the majority, or replicas differ without a majority.")

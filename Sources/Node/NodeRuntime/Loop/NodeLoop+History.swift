@@ -12,7 +12,7 @@ extension NodeLoop {
     /// The part of a rejection by which the sender recognises it.
     private static let foreignHistory = "has another history"
 
-    /// The query that tells a peer which history a question comes from. Earlier releases ignore it.
+    /// The query that names this node's history in a request to a peer. Earlier releases ignore it.
     var historyQuery: String { "?history=\(node.replica.keyspace.history)" }
 
     /// Rejects a question that comes from another history. Returns whether it did.

@@ -52,7 +52,7 @@ extension NodeLoop {
         case .shown(let token, let entries): showLog(token, entries)
         case .size(let bytes): metrics.logBytes = bytes
         case .storage(let isShort):
-            // The node is told with the next look, which sees more than this.
+            // The next resource check passes this on, together with the free space.
             room.isLogShort = isShort
             room.nextLook = .zero
             return

@@ -66,7 +66,7 @@ private func start(
     var inbound: [Inbound] = []
     if try owner(of: configuration, on: PosixDisk()) != nil {
         if !configuration.joinURLs.isEmpty {
-            report(.notice("the data folder belongs to a member already: --join is passed over"))
+            report(.notice("the data directory belongs to a member already: --join is passed over"))
         }
     } else if isRestart || !discovery.planner.isCofounder {
         var listener = StartupListener(configuration, discovery, gate)
