@@ -80,5 +80,7 @@ package struct Reconnection {
 
 extension Problem {
     /// Whether the same read may succeed later or at another node.
-    package var isTransient: Bool { status >= 500 || [408, 421, 429].contains(status) }
+    package var isTransient: Bool {
+        status >= 500 || [408, 421, 429].contains(status) || code == "slow_consumer"
+    }
 }
