@@ -319,6 +319,9 @@ extension Connection {
     /// The size of the output buffer, which keeps written bytes for a while.
     public var bufferedOutput: Int { outgoing.count }
 
+    /// Since when the client has accepted none of the output that waits; nil if none waits.
+    public var stalledSince: Instant? { outputCount > 0 ? outputProgress : nil }
+
     /// Lends the bytes that wait to be written.
     public func withOutput<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         unsafe outgoing.withUnsafeBytes { bytes in

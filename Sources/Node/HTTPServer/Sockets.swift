@@ -131,6 +131,15 @@ extension HTTPServer {
         remove(index)
     }
 
+    /// Closes the connections whose clients have read none of their waiting output for `span`.
+    public mutating func dropReaders(
+        stalledFor span: Instant.Span, at now: Instant, into inbox: inout [Inbound]
+    ) {
+        for index in 0..<table.slotCount where table.isOpen(index) {
+            if let since = table[index].http.stalledSince, now - since >= span { drop(index, into: &inbox) }
+        }
+    }
+
     mutating func remove(_ index: Int) {
         counters.closed += 1
         if let place = table[index].reserved {

@@ -15,6 +15,8 @@ extension NodeLoop {
         room.nextLook = now + RoomWatch.pause
         room.forget(at: now)
         lookAtMemory()
+        // Otherwise they would keep large responses from everyone until the write timeout.
+        if !hasResponseMemory { server.dropReaders(stalledFor: .seconds(2), at: now, into: &inbound) }
         lookAtDisk()
         let leader = node.replica.raft.leader
         let leads = leader == roster.own
