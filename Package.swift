@@ -196,7 +196,7 @@ let package = Package(
         tests(
             "NodeRuntime",
             [
-                "NodeCore", "API", "Clocks", "Consensus", "Faults", "Gossip", "HTTP", "HTTPServer",
+                "NodeCore", "API", "Clocks", "Consensus", "Faults", "Gossip", "HTTP", "HTTPServer", "Links",
                 "Platform", "Primitives", "Replication", "Secrets", "Store", "WAL", "WatchForms", "Watches",
                 "Wire",
             ]),

@@ -125,10 +125,13 @@ private let onlyIn: [String: [String: Set<String>]] = [
         // Who may ask what is decided on the node's thread, by what another one has read.
         "Synchronization": [
             "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift", "DigestJob.swift",
-            "Discovery.swift", "Bucket.swift",
+            "Discovery.swift", "Bucket.swift", "PeerKeyring.swift",
         ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
-        "Curl": ["S3Client.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift"],
+        "Curl": [
+            "S3Client.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift", "SecretClient.swift",
+            "SecretExchange.swift",
+        ],
     ],
     // The environment of the process.
     "Curl": ["Glibc": ["ClientFiles.swift"]],

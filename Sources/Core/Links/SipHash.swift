@@ -26,6 +26,11 @@ public struct SharedKey: Sendable, Equatable {
         high = littleEndian(unsafe bytes.span.bytes, at: 8, UInt64.self)
     }
 
+    /// The 16 bytes of the key.
+    public var bytes: [UInt8] {
+        [low, high].flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
+    }
+
     /// What shows a peer that the sender of a request knows the key, in hexadecimal digits.
     public var proof: String {
         let tag = tag(of: unsafe Array("requests between nodes".utf8).span.bytes)

@@ -27,7 +27,7 @@ struct LinksBench: ParsableCommand {
         help: ArgumentHelp("Messages a second, at fixed times; else as many as go.", valueName: "number"))
     var rate: Double?
     @Option(help: ArgumentHelp("How long to send.", valueName: "time")) var duration = TimeSpan(.seconds(5))
-    @Flag(help: "Seal datagrams with a key instead of a checksum.") var sealed = false
+    @Flag(help: "Authenticate datagrams with SipHash, without encryption.") var sealed = false
     @Flag(help: "Print one JSON object.") var json = false
 
     private static let rungs: [String: LinkRung] = [

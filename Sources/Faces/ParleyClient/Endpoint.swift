@@ -30,7 +30,7 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// The header fields by which the client says who it is.
-    var credentials: [(name: String, value: String)] {
+    package var credentials: [(name: String, value: String)] {
         token.map { [("Authorization", "Bearer \($0)")] } ?? []
     }
 

@@ -22,6 +22,16 @@ public enum Secret {
         return digest
     }
 
+    /// The HMAC-SHA-256 of a message.
+    public static func hmac(_ message: [UInt8], key: [UInt8]) -> [UInt8] {
+        var code = [UInt8](repeating: 0, count: 32)
+        let isDone =
+            EVP_Q_mac(nil, "HMAC", nil, "SHA256", nil, key, key.count, message, message.count, &code, 32, nil)
+            != nil
+        precondition(isDone, "OpenSSL has no HMAC-SHA-256")
+        return code
+    }
+
     /// Whether both are the same; how long that takes does not tell how much of them is.
     public static func isSame(_ a: [UInt8], _ b: [UInt8]) -> Bool { isSame(a[...], b) }
 

@@ -83,8 +83,8 @@ extension ProblemCode {
         entry(
             .unprovenPeer, "unproven_peer", 403, "Unproven peer",
             cause:
-                "Paths under /peer/ are for the cluster's nodes, and the sender has not shown to be one: it "
-                + "has neither the cluster's key nor a node's certificate.",
+                "Paths under /peer/ are for the cluster's nodes, and the request has no credentials of one: "
+                + "the cluster key, a node's certificate, or the secret that nodes share under authentication.",
             remedy:
                 "Start all nodes with the same --cluster-key-file, or with certificates for nodes. Clients "
                 + "use the other paths.",

@@ -49,6 +49,9 @@ extension Serve.Identity {
         var configuration = NodeConfiguration(
             name: name, listen: listen, dataDirectory: folder, members: members)
         configuration.joinURLs = joinURLs
+        // A node that has its data needs no token, so one that can't be read is an error only at a join.
+        configuration.joinAuthorization = try? environment.endpoints(members.first?.url).first?.credentials
+            .first?.value
         configuration.guessesURL = list == nil && ["", "0.0.0.0", "::"].contains(address.host)
         configuration.advertise = advertise.flatMap { Endpoint($0)?.url }
         if let name = try environment.value(clusterName, "PARLEY_CLUSTER_NAME") {

@@ -14,8 +14,8 @@ import Primitives
 final class Datagrams {
     /// What went through the socket.
     struct Counters {
-        /// Datagrams that the kernel took, and those that it did not, or whose receiver's address is not
-        /// known.
+        /// Datagrams that the kernel took, and those that it did not, or whose receiver's address or
+        /// key is not known.
         var sent: UInt64 = 0, unsent: UInt64 = 0
         /// Datagrams that were taken.
         var received: UInt64 = 0
@@ -46,6 +46,9 @@ final class Datagrams {
 
     private let socket: UDPSocket
     private var seal: DatagramSeal
+    private var cipher: DatagramCipher
+    /// Nothing is sent or accepted until the node loop has set it.
+    private var policy = DatagramPolicy(encrypts: true, acceptsClear: false)
     private var isAlone: Bool
     private var addresses: [NodeID: SocketAddress] = [:]
     private var buffer = [UInt8](repeating: 0, count: DatagramSeal.longestDatagram + 1)
@@ -60,6 +63,7 @@ final class Datagrams {
         let (own, peers) = (roster.own, roster.peers.map(\.id))
         self.socket = socket
         self.seal = seal
+        cipher = DatagramCipher(cluster: roster.cluster.rawValue, own: own)
         isAlone = peers.isEmpty
         membership = Membership(own: own, process: process, peers: peers, seed: Entropy.seed(), at: now)
         links = LinkLayer(own: own, peers: peers, process: process)
@@ -82,6 +86,7 @@ final class Datagrams {
         for peer in seal.known where !peers.contains(peer) {
             _ = membership.remove(peer)
             addresses[peer] = nil
+            cipher.forget(peer)
         }
         for peer in peers { _ = membership.add(peer, at: now) }
         seal.known = Set(peers)
@@ -91,8 +96,10 @@ final class Datagrams {
         events.follow(peers, nameOf: roster.name(of:))
     }
 
-    /// Datagrams are sealed with the first of these keys from now on, and taken under any of them.
-    func use(_ keys: [SharedKey]) { seal.keys = keys }
+    /// `keys` authenticate the datagrams that `policy` leaves in clear.
+    func use(_ keys: [SharedKey], _ policy: DatagramPolicy) {
+        (seal.keys, cipher.keys, self.policy) = (keys, policy.keys, policy)
+    }
 
     /// A peer takes datagrams there.
     func note(_ address: SocketAddress, of peer: NodeID) { addresses[peer] = address }
@@ -103,7 +110,7 @@ final class Datagrams {
             guard let count = socket.receive(into: &buffer) else { break }
             do throws(DatagramRefusal) {
                 // One byte more than any datagram has: who fills it is refused.
-                let datagram = try seal.open(buffer[..<min(count, buffer.count)])
+                let datagram = try open(buffer[..<min(count, buffer.count)])
                 if faults?.table.cuts(datagram.sender, membership.own, at: now) == true {
                     faults?.table.noteCut(datagram.sender, membership.own, at: now)
                     continue
@@ -115,6 +122,13 @@ final class Datagrams {
             }
         }
         carryOut()
+    }
+
+    private func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRefusal) -> Datagram {
+        if bytes.first == DatagramCipher.version { return try cipher.open(bytes, from: seal.known) }
+        let datagram = try seal.open(bytes)
+        guard policy.acceptsClear else { throw .unsealed }
+        return datagram
     }
 
     private func take(_ datagram: Datagram, at now: Instant) {
@@ -175,7 +189,10 @@ final class Datagrams {
     }
 
     private func send(_ content: [UInt8], for service: DatagramService, to peer: NodeID) {
-        let bytes = seal.seal(content, for: service, to: peer)
+        let bytes =
+            policy.encrypts && !policy.clearPeers.contains(peer)
+            ? cipher.seal(content, for: service, to: peer) : seal.seal(content, for: service, to: peer)
+        guard let bytes else { return counters.unsent += 1 }
         outgoing.append(Outgoing(peer: peer, bytes: bytes))
     }
 

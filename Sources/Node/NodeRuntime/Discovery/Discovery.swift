@@ -16,6 +16,7 @@ final class Discovery: Sendable {
     private static let maxCallers = 4
 
     let planner: StartPlanner
+    let keyring: PeerKeyring
     /// Identifies this process in its responses.
     let process = hexadecimal(Entropy.seed(), digits: 16)
 
@@ -25,10 +26,11 @@ final class Discovery: Sendable {
     private let callers = Mutex<[(seed: Seed, calledAt: Instant)]>([])
 
     init(
-        _ configuration: NodeConfiguration, admit: @escaping Admission,
+        _ configuration: NodeConfiguration, _ keyring: PeerKeyring, admit: @escaping Admission,
         report: @escaping @Sendable (NodeNews) -> Void
     ) throws(StartError) {
         planner = try StartPlanner(configuration)
+        self.keyring = keyring
         (self.configuration, self.admit, self.report) = (configuration, admit, report)
     }
 
@@ -45,7 +47,7 @@ final class Discovery: Sendable {
 
     /// Blocks until the node can open its data directory.
     func prepareDirectory() throws {
-        var probe = PeerProbe(configuration, process: process)
+        var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         let start = Clock.now()
         // If the node is a member that has lost its disk, the leader's heartbeats arrive within this time.
         if planner.isSoleFounder { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
@@ -76,7 +78,7 @@ final class Discovery: Sendable {
     /// Runs beside a cofounder that holds nothing yet. Calls `found` if a running cluster has no place for
     /// it under its first id; ends without that when `stop` receives something.
     func watch(until stop: Mailbox<Void>, found: () -> Void) {
-        var probe = PeerProbe(configuration, process: process)
+        var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         var received: [Void] = []
         // Peers that still know the node under its first id say so by then, which ends the search. Those of
         // an earlier release have no other way to say it.

@@ -8,6 +8,7 @@ import NodeCore
 import Platform
 import Primitives
 import Replication
+import Secrets
 import Store
 import WAL
 
@@ -25,6 +26,10 @@ extension NodeLoop {
 
     /// Responds to `GET /peer/cluster`.
     func describeCluster(_ request: Request, on connection: ConnectionID) {
+        guard
+            !gate.keyring.isRequired || gate.isProvenPeer(request, from: server.visitor(of: connection))
+                || mayAddMembers(request)
+        else { return refusePeer(connection, .unprovenPeer, "the token may not administer the cluster") }
         let replica = node.replica
         var view = ClusterView(
             node: configuration.name, cluster: roster.cluster, clusterName: configuration.clusterName)
@@ -46,6 +51,16 @@ extension NodeLoop {
         }
         let response = Response(status: 200, contentType: "application/json", body: view.encode())
         server.respond(to: connection, response, at: now, into: &inbound)
+    }
+
+    /// Whether a request has a token with which its sender could join anyway.
+    private func mayAddMembers(_ request: Request) -> Bool {
+        guard let field = request.field("authorization"), field.starts(with: "Bearer ".utf8),
+            case .token(let id, let secret) = TokenText.read(field.dropFirst(7)),
+            let token = node.replica.keyspace.access.tokens[id],
+            Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes)
+        else { return false }
+        return judge(Principal(user: token.user, token: id)).refusal(of: [Need(.admin, .cluster)]) == nil
     }
 
     /// Passes the sender of a peer request on to the search, if there is one.

@@ -1,5 +1,4 @@
 import Curl
-import Links
 import Platform
 import Primitives
 
@@ -9,23 +8,57 @@ struct PeerProbe: ~Copyable {
     static var processHeader: StaticString { "Parley-Process" }
     /// How long a node may take to write a checkpoint.
     private static let checkpointTimeout = Instant.Span.seconds(600)
+    private static let rejection = "rejects this node's cluster key or certificate"
+    private static let noDelivery =
+        "requires authentication, and does not reach this node at the URL of its member: start it there, or "
+        + "with an administrator's token in PARLEY_AUTH_TOKEN"
 
     private var client: HTTPClient
-    private let proof: String?
+    private var secrets: SecretClient
+    private let keyring: PeerKeyring
+    /// The URLs that the operator has named. Only they see the join token.
+    private let seeds: Set<String>
+    private let authorization: String?
     private let process: String
 
-    init(_ configuration: NodeConfiguration, process: String) {
-        client = HTTPClient(files: configuration.tls?.clientFiles ?? ClientFiles())
-        proof = configuration.clusterKeys.first?.proof
-        self.process = process
+    init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring, seeds: [Seed], process: String) {
+        let files = configuration.tls?.clientFiles ?? ClientFiles()
+        client = HTTPClient(files: files)
+        secrets = SecretClient(keyring, name: configuration.name, files: files)
+        (self.keyring, self.seeds, self.process) = (keyring, Set(seeds.map(\.url)), process)
+        authorization = configuration.joinAuthorization
     }
 
     /// Asks a node for its view, and to write a checkpoint if it has none that reaches `checkpoint`.
     mutating func view(at url: String, checkpoint: LogIndex? = nil) -> ProbeResult {
+        let result = requestView(at: url, checkpoint: checkpoint)
+        guard result == .refused(Self.rejection) else { return result }
+        return obtainSecret(from: url) ?? requestView(at: url, checkpoint: checkpoint)
+    }
+
+    /// Returns nil once this node has the secret of the node at `url`, or else why it does not.
+    private mutating func obtainSecret(from url: String) -> ProbeResult? {
+        switch secrets.offer(at: url) {
+        case .rejected: return .refused(Self.rejection)
+        case .noSecret: return .refused("has no peer secret yet")
+        case .failed(let reason): return .unreachable(reason)
+        case .offer(let offer):
+            var hasSecret: Bool { keyring.secret?.summary.fingerprint == offer.summary.fingerprint }
+            if hasSecret { return nil }
+            guard secrets.request(offer, from: url, isMember: seeds.contains(url)) else { return .notMember }
+            let deadline = Clock.now() + .seconds(1)
+            while !hasSecret, Clock.now() < deadline { CurrentThread.sleep(for: .milliseconds(10)) }
+            return hasSecret ? nil : .refused(Self.noDelivery)
+        }
+    }
+
+    private mutating func requestView(at url: String, checkpoint: LogIndex?) -> ProbeResult {
         var call = call(url + ClusterView.path + (checkpoint.map { "?checkpoint=\($0)" } ?? ""))
         (call.connectTimeout, call.timeout, call.responseLimit) = (.seconds(1), .seconds(2), 1 << 20)
+        if let authorization, seeds.contains(url) { call.headers.append(("Authorization", authorization)) }
         do throws(CurlError) {
             let response = try client.perform(call)
+            if response.status == 403 { return .refused(Self.rejection) }
             if response.field("\(Self.processHeader)") == process { return .ownProcess }
             guard response.status < 500 else { return .unreachable("status \(response.status)") }
             return ClusterView(decoding: response.body).map { .view($0) } ?? .unsupported
@@ -38,6 +71,9 @@ struct PeerProbe: ~Copyable {
     mutating func saveCheckpoint(
         from url: String, to path: String, progress: BackupListener
     ) throws(StartError) {
+        // A view may have been granted for the join token, which does not open checkpoints. If this fails, so
+        // does the copy.
+        _ = obtainSecret(from: url)
         let source = url + "/peer/snapshots/" + (try awaitCheckpoint(at: url))
         do {
             try? Files.remove(path)
@@ -79,7 +115,7 @@ struct PeerProbe: ~Copyable {
 
     private func call(_ url: String) -> HTTPCall {
         var call = HTTPCall("GET", url)
-        if let proof { call.headers.append((Gate.proofHeader, proof)) }
+        call.headers = keyring.headers
         return call
     }
 }

@@ -22,6 +22,10 @@ enum ProbeResult: Sendable, Equatable {
     case ownProcess
     /// Something answered without a view, such as an earlier release.
     case unsupported
+    /// The node requires credentials, and has no member of this node's name.
+    case notMember
+    /// The node requires credentials that this one could not show, for this reason.
+    case refused(String)
     case unreachable(String)
 }
 
@@ -88,7 +92,10 @@ struct StartPlanner: Sendable {
         switch result {
         case .ownProcess: return nil
         case .unreachable(let reason): return isRelevant ? .wait("can't be reached: \(reason)") : nil
-        case .unsupported where seed.source == .join: return admission(replacing: configuration.replaces)
+        case .refused(let reason): return isRelevant ? .wait(reason) : nil
+        case .unsupported where seed.source == .join, .notMember where seed.source == .join:
+            return admission(replacing: configuration.replaces)
+        case .notMember: return nil
         case .unsupported:
             return isRelevant ? .wait("counts this node as a member, but runs an earlier release") : nil
         case .view(let view):
@@ -133,7 +140,7 @@ struct StartPlanner: Sendable {
         // Two processes must never share an id. If the other one runs, admission fails: the name is taken.
         switch holder {
         case .view(let other) where other.node == member.name: return admission(through: seed, replacing: nil)
-        case .unsupported: return admission(through: seed, replacing: nil)
+        case .unsupported, .notMember, .refused: return admission(through: seed, replacing: nil)
         default: return admission(through: seed, replacing: member.name)
         }
     }

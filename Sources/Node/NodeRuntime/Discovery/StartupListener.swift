@@ -93,6 +93,7 @@ struct StartupListener {
             return unavailable
         }
         guard request.path.starts(with: "/peer/".utf8) else { return nil }
+        if request.path.elementsEqual(PeerKeyring.path.utf8) { return gate.keyring.respond(to: request) }
         if gate.isProvenPeer(request, from: visitor), let envelope = try? Envelope(decoding: request.body) {
             discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: envelope.cluster)
         }

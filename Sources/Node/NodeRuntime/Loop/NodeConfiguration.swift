@@ -18,14 +18,15 @@ public struct NodeConfiguration: Sendable {
     public var members: [(name: String, url: String)]
     /// Nodes of a running cluster, which a node with an empty data directory joins.
     public var joinURLs: [String] = []
+    /// The `Authorization` header with which it asks them, if it has a token.
+    public var joinAuthorization: String?
     /// The member whose place it takes when it joins.
     public var replaces: String?
     /// Whether this node's URL among them is a guess, since it listens at every address.
     public var guessesURL = false
     /// What the cluster is called.
     public var clusterName = "parley"
-    /// What seals the datagrams between the nodes, and shows that they are nodes: the first of them. The
-    /// others are believed, too. Without any there are only checksums.
+    /// The first key encrypts datagrams and authenticates this node to its peers; all are accepted.
     public var clusterKeys: [SharedKey] = []
     /// The file with the keys, which is read again when it changes.
     public var clusterKeyFile: String?

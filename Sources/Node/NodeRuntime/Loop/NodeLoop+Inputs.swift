@@ -36,8 +36,7 @@ extension NodeLoop {
         case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
         case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
         case .keys(let keys):
-            gate.take(keys)
-            datagrams.use(keys)
+            gate.keyring.use(keys)
             report(.notice("the cluster's keys are others: \(keys.count) are taken"))
         }
     }

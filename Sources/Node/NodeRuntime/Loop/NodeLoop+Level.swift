@@ -20,7 +20,9 @@ struct MemberLevels {
 
     private let own: FormatLevel
     /// By the place of the link; nil: nothing is known of that node's present process.
-    private var peers: [Release?]
+    private var peers: [Release?] { didSet { version += 1 } }
+    /// Grows with every change.
+    private(set) var version = 0
 
     init(own: FormatLevel, peers: Int) {
         self.own = own

@@ -29,6 +29,7 @@ extension NodeLoop {
         members.sort { $0.id < $1.id }
         for member in roster.follow(members) where member.id != roster.own { look(for: member) }
         api.follow(members: roster.members.map(\.name))
+        sharePeersWithKeyring()
         let peers = roster.peers
         guard peers.map(\.id) != before.map(\.id) else { return }
         let places = peers.map { peer in before.firstIndex { $0.id == peer.id } }

@@ -84,6 +84,9 @@ extension NodeLoop {
         if path.elementsEqual(Self.findingsPath.utf8), request.method == .post {
             return tellFindings(request, on: connection)
         }
+        if path.elementsEqual(PeerKeyring.path.utf8) {
+            return server.respond(to: connection, gate.keyring.respond(to: request), at: now, into: &inbound)
+        }
         if path.elementsEqual(ClusterView.path.utf8), request.method == .get {
             return describeCluster(request, on: connection)
         }
@@ -164,6 +167,7 @@ extension NodeLoop {
     func look(for peer: Roster.Member) {
         // What is known of the old place would pass for the new one.
         _ = peers.post(.forget(peer.id))
+        sharePeersWithKeyring()
         do throws(SystemError) {
             try addresses.seek(peer.id, at: peer.url)
         } catch {
@@ -198,6 +202,7 @@ extension NodeLoop {
 
     /// What the transport reports.
     func take(_ news: PeerReport) {
+        if case .answered(let peer, _, 403, _) = news { noteRejection(by: peer) }
         guard !hearsFindings(news), faults == nil || arrives(news), !hearsStanding(news) else { return }
         receive(news)
     }
@@ -214,7 +219,7 @@ extension NodeLoop {
                     // At another place it may be another node, or want another scheme.
                     seek(peer)
                 }
-                if !isHistoryRejected(status, body, by: peer) {
+                if status != 403, !isHistoryRejected(status, body, by: peer) {
                     warn(of: peer, "refused messages with status \(status)")
                 }
                 // It refuses whole batches, before the first message is looked at; but the transport may have

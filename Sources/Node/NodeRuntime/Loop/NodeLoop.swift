@@ -71,6 +71,9 @@ final class NodeLoop {
     var writtenLevel: FormatLevel
     /// Not before then is it looked at again whether the level can be raised.
     var looksAtLevelAt = Instant.zero
+    var peerAuthentication = PeerAuthenticationInputs()
+    /// The current series of 403 responses from each peer.
+    var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
     /// What was last told of the trouble with each peer.
     var troubles: [NodeID: (text: String, toldAt: Instant)] = [:]
     /// The connections on which each peer talks to this node, in the order of its links.
@@ -260,6 +263,8 @@ final class NodeLoop {
         // What was due while the data was loaded is not late.
         runsSince = Clock.now()
         try restoreOutOfService()
+        sharePeersWithKeyring()
+        followPeerAuthentication()
         while true {
             turn()
             if let failure { throw .failure(failure) }
@@ -370,6 +375,7 @@ final class NodeLoop {
         if !departed.isEmpty { sayGoodbye() }
         for place in effects.indices { carryOut(effects[place]) }
         effects.removeAll(keepingCapacity: true)
+        followPeerAuthentication()
         if let reason = node.outOfService {
             stayOutOfService(reason)
         } else if outOfService != nil {

@@ -36,7 +36,8 @@ public func runNode(
 ) throws -> NodeExit {
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
-    let discovery = try Discovery(configuration, admit: admit, report: report)
+    let keyring = try starting { try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys) }
+    let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
     var isRestart = false
     while true {
         if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
@@ -53,7 +54,7 @@ private func start(
     _ report: @escaping @Sendable (NodeNews) -> Void
 ) throws -> NodeExit? {
     let signals = try starting { try SignalSource([.terminate, .interrupt, .hangUp]) }
-    let gate = Gate(configuration)
+    let gate = Gate(configuration, discovery.keyring)
     let secrets = try configuration.tls.map(readSecrets)
     let handshakes = try starting { try secrets.map { try Handshakes($0) } }
     defer { handshakes?.stop() }
@@ -138,6 +139,8 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     var limits = HTTP.Limits()
     limits.bodies = memory.share(of: limits.bodies)
     limits.bodyLimits = [
+        .init(prefix: PeerKeyring.path, bytes: 1 << 10),
+        .init(prefix: ClusterView.path, bytes: 1 << 10),
         .init(prefix: "/peer/", bytes: 64 << 20),
         .init(prefix: "/kv/", bytes: 2 << 20),
         // An import is in memory several times while it is parsed.
@@ -170,8 +173,8 @@ private func findAddresses(
     }
 }
 
-/// The headers of every request to a peer, without the proof of the cluster key.
-private func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster) -> [String] {
+/// The headers of every request to a peer.
+func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster, _ keyring: PeerKeyring) -> [String] {
     var headers = [
         "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
         "\(NodeLoop.versionHeader): \(parleyVersion)",
@@ -179,7 +182,7 @@ private func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster) -
         "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
     ]
     if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
-    return headers
+    return headers + keyring.headers.map { "\($0.name): \($0.value)" }
 }
 
 /// Starts the threads, runs the node loop on this one, and ends the threads.
@@ -195,19 +198,16 @@ private func run(
     let longReads = try Mailbox<LongRead?>(capacity: 256)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
-    let headers = peerHeaders(configuration, roster)
     let credentials = configuration.tls.flatMap { PeerCredentials($0) }
-    let peers = try PeerTransport(
-        headers: headers + Gate.proof(of: configuration.clusterKeys),
-        files: (credentials?.files ?? configuration.tls)?.clientFiles ?? ClientFiles()
-    ) { mailbox.deliver(.peer($0)) }
+    let files = (credentials?.files ?? configuration.tls)?.clientFiles ?? ClientFiles()
+    let exchange = try SecretExchange(gate.keyring, configuration, files, report)
+    let peers = try PeerTransport(headers: peerHeaders(configuration, roster, gate.keyring), files: files) {
+        mailbox.deliver(.peer($0))
+    }
     let secretFiles = try SecretFiles(
         secrets, peerCredentials: credentials, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
-    ) { news in
-        if case .keys(let keys) = news { _ = peers.post(.say(headers: headers + Gate.proof(of: keys))) }
-        mailbox.deliver(.secrets(news))
-    }
+    ) { mailbox.deliver(.secrets($0)) }
     // Whatever is kept of what was restored would stay in memory for as long as the node runs.
     let replica = restored.takeReplica()
     let entitlement = Entitlement(
@@ -276,6 +276,7 @@ private func run(
     passwordThread.join()
     backupThread.join()
     discoveryThread?.join()
+    exchange.stop()
     auditFile?.stop()
     _ = folder.path  // The folder stays locked until here.
     if let failure { throw failure }

@@ -2,31 +2,20 @@ import API
 import Curl
 import HTTP
 import HTTPServer
-import Links
 import Platform
 import Primitives
-import Secrets
 import Synchronization
 import TLS
 
 /// Who is let in, by what the connection shows: plain text or not, a certificate, the cluster's key. What
 /// somebody may do who is let in is asked elsewhere.
 final class Gate: Sendable {
-    /// The header line in which a node shows that it knows the cluster's key, if there is one.
-    static func proof(of keys: [SharedKey]) -> [String] {
-        keys.first.map { ["\(proofHeader): \($0.proof)"] } ?? []
-    }
-
-    static let proofHeader = "Parley-Peer-Proof"
-
+    let keyring: PeerKeyring
     private let api: NativeAPI
-    /// Whether nobody has to show anything.
-    private let isOpen: Bool
     private let speaksTLS: Bool
     /// Whether clients have to show certificates, unless users are asked for.
     let asksClients: Bool
-    /// One for each of the cluster's keys.
-    private let proofs: Mutex<[[UInt8]]>
+    private let hasKeys: Bool
     /// Whether everybody has to say by a token, a password or a certificate which user he is.
     private let usersAreAsked = Atomic<Bool>(false)
     /// Whether all members show that they know the key: earlier releases don't.
@@ -42,7 +31,8 @@ final class Gate: Sendable {
     struct Refused { let request: AuditedRequest, visitor: Visitor, problem: ProblemCode }
     private let listen: String
 
-    init(_ configuration: NodeConfiguration) {
+    init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
+        self.keyring = keyring
         api = NativeAPI(
             settings: NativeAPI.Settings(
                 nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
@@ -53,12 +43,8 @@ final class Gate: Sendable {
         listen = configuration.listen
         let host = SocketAddress.split(listen)?.host ?? ""
         isExposed = !host.hasPrefix("127.") && host != "localhost" && host != "::1"
-        isOpen = allowsInsecure || !speaksTLS && configuration.clusterKeys.isEmpty
-        proofs = Mutex(configuration.clusterKeys.map { Array($0.proof.utf8) })
+        hasKeys = !configuration.clusterKeys.isEmpty
     }
-
-    /// The cluster's keys are others from now on.
-    func take(_ keys: [SharedKey]) { proofs.withLock { $0 = keys.map { Array($0.proof.utf8) } } }
 
     /// The cluster has agreed on a level of forms.
     func follow(_ level: FormatLevel) {
@@ -92,30 +78,42 @@ final class Gate: Sendable {
 
     /// What is answered to who is not let in.
     func refusal(of request: Request, from visitor: Visitor) -> Response? {
-        guard !isOpen, let code = fault(of: request, from: visitor) else {
+        guard let code = fault(of: request, from: visitor) else {
             return nil
         }
         return api.problem(code, context: AnswerContext(revision: .zero))
     }
 
     private func fault(of request: Request, from visitor: Visitor) -> ProblemCode? {
-        if speaksTLS, !visitor.isEncrypted { return isProbe(request) ? nil : .encryptionNeeded }
-        guard request.path.starts(with: "/peer/".utf8) else {
-            guard asksClients, visitor.certificate == nil, !isProbe(request) else { return nil }
-            return usersAreAsked.load(ordering: .relaxed) ? nil : .certificateNeeded
+        let isPeerRequest = request.path.starts(with: "/peer/".utf8)
+        if speaksTLS, !allowsInsecure, !visitor.isEncrypted {
+            return isProbe(request) ? nil : .encryptionNeeded
         }
-        if isProvenPeer(request, from: visitor) { return nil }
+        if isPeerRequest { return admitsPeer(request, from: visitor) ? nil : .unprovenPeer }
+        guard asksClients, !allowsInsecure, visitor.certificate == nil, !isProbe(request) else { return nil }
+        return usersAreAsked.load(ordering: .relaxed) ? nil : .certificateNeeded
+    }
+
+    private func admitsPeer(_ request: Request, from visitor: Visitor) -> Bool {
+        if isProvenPeer(request, from: visitor) { return true }
         // Releases that prove nothing speak no TLS either.
-        return speaksTLS || peersProve.load(ordering: .relaxed) ? .unprovenPeer : nil
+        if hasKeys || asksClients, !allowsInsecure {
+            return !speaksTLS && !peersProve.load(ordering: .relaxed)
+        }
+        guard keyring.isRequired else { return true }
+        // The first hands out nothing to its caller, and the second checks the token itself.
+        return request.path.elementsEqual(PeerKeyring.path.utf8)
+            || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
     }
 
     /// Whether a request has the credentials of a node, or the cluster has none to check.
     func isProvenPeer(_ request: Request, from visitor: Visitor) -> Bool {
-        if visitor.certificate?.isNode == true { return true }
-        let proofs = proofs.withLock { $0 }
-        guard !proofs.isEmpty else { return !asksClients }
-        let shown = request.field("parley-peer-proof") ?? []
-        return proofs.contains { Secret.isSame(shown, $0) }
+        // First, because it also notices a secret that differs.
+        let hasSecret = keyring.checkSecret(of: request)
+        if visitor.certificate?.isNode == true || hasKeys && keyring.showsKey(request) { return true }
+        // The operator's credentials can be revoked, so the generated secret is no substitute for them.
+        guard hasKeys || asksClients else { return hasSecret || !keyring.isRequired }
+        return allowsInsecure && hasSecret && keyring.isRequired
     }
 
     /// What orchestrators ask, who have no certificates.
@@ -127,7 +125,6 @@ final class Gate: Sendable {
     var notes: [String] {
         guard isExposed else { return [] }
         let asksUsers = usersAreAsked.load(ordering: .relaxed)
-        let hasKeys = proofs.withLock { !$0.isEmpty }
         var notes: [String] = []
         if allowsInsecure {
             notes.append("--allow-insecure: who speaks plain text, or shows nothing, is served as well")
@@ -135,9 +132,10 @@ final class Gate: Sendable {
         if !speaksTLS { notes.append("requests come in plain text: see `parley certs --help`") }
         if !asksClients, !asksUsers {
             notes.append("everybody who reaches \(listen) can read and change everything: see /help/security")
-        } else if !asksClients, !hasKeys {
+        } else if !asksClients, !hasKeys, !keyring.isRequired {
             notes.append(
-                "everybody who reaches \(listen) can act as a node: --cluster-key-file prevents that")
+                "everybody who reaches \(listen) can act as a node until the cluster is at format level 3: "
+                    + "--cluster-key-file prevents that")
         }
         return notes
     }

@@ -1,0 +1,61 @@
+import Curl
+import Platform
+import Primitives
+import Store
+
+/// Blocking requests to a peer's ``PeerKeyring/path``.
+struct SecretClient: ~Copyable {
+    enum Reply: Equatable {
+        case offer(SecretOffer)
+        case noSecret
+        /// The peer wants a cluster key or a certificate that this node does not have.
+        case rejected
+        case failed(String)
+    }
+
+    private var client: HTTPClient
+    private let keyring: PeerKeyring
+    private let name: String
+
+    init(_ keyring: PeerKeyring, name: String, files: ClientFiles) {
+        client = HTTPClient(files: files)
+        (self.keyring, self.name) = (keyring, name)
+    }
+
+    mutating func offer(at url: String) -> Reply {
+        do throws(CurlError) {
+            let response = try perform("GET", url)
+            if response.status == 204 { return .noSecret }
+            if response.status == 403 { return .rejected }
+            return SecretOffer(decoding: response.body).map { .offer($0) }
+                ?? .failed("status \(response.status)")
+        } catch {
+            return .failed(error.reason)
+        }
+    }
+
+    /// Asks for a delivery of the offered secret. Returns false if the peer has no member of this name.
+    ///
+    /// A secret from a source that is not known to be a member ranks last, so it can't displace that of the
+    /// cluster.
+    mutating func request(_ offer: SecretOffer, from url: String, isMember: Bool) -> Bool {
+        var offer = offer
+        if !isMember { (offer.summary.createdAt, offer.summary.isConfidential) = (.max, false) }
+        keyring.expect(offer)
+        return (try? perform("POST", url, Array(name.utf8)))?.status != 404
+    }
+
+    /// A failure needs no handling: the member asks again.
+    mutating func deliver(_ secret: PeerSecret, to url: String) {
+        _ = try? perform("PUT", url, secret.text.bytes)
+    }
+
+    private mutating func perform(
+        _ method: String, _ url: String, _ body: [UInt8]? = nil
+    ) throws(CurlError) -> HTTPAnswer {
+        var call = HTTPCall(method, url + PeerKeyring.path, body: body)
+        (call.connectTimeout, call.timeout, call.responseLimit) = (.seconds(1), .seconds(2), 1 << 16)
+        call.headers = keyring.headers
+        return try client.perform(call)
+    }
+}

@@ -1,0 +1,112 @@
+import Curl
+import Platform
+import Primitives
+
+/// The thread that makes the nodes converge on one ``PeerSecret``, and keeps it in the data directory.
+struct SecretExchange: ~Copyable {
+    private let keyring: PeerKeyring
+    private let stops: Mailbox<Void>
+    private let thread: OwnedThread
+
+    /// Loads the saved secret, and starts the thread.
+    init(
+        _ keyring: PeerKeyring, _ configuration: NodeConfiguration, _ files: ClientFiles,
+        _ report: @escaping @Sendable (NodeNews) -> Void
+    ) throws(SystemError) {
+        let saved = PeerSecretFile(in: configuration.dataDirectory)
+        if let saved, keyring.secret == nil { keyring.restore(saved) }
+        let stops = try Mailbox<Void>(capacity: 1)
+        let loop = ExchangeLoop(
+            keyring: keyring, configuration: configuration, files: files, stop: stops, report: report,
+            saved: saved)
+        thread = try startThread(named: "peer secret", owning: loop) { $0.run() }
+        (self.keyring, self.stops) = (keyring, stops)
+    }
+
+    consuming func stop() {
+        _ = stops.post(())
+        _ = keyring.wakeups.post(())
+        thread.join()
+    }
+}
+
+private struct ExchangeLoop: ~Copyable {
+    /// Anyone can cause work, so rounds are spaced out.
+    private static let pause = Instant.Span.milliseconds(20)
+    private static let maxBackoff = Instant.Span.seconds(2)
+
+    let keyring: PeerKeyring
+    let configuration: NodeConfiguration
+    let files: ClientFiles
+    let stop: Mailbox<Void>
+    let report: @Sendable (NodeNews) -> Void
+    /// What the data directory holds.
+    var saved: PeerSecretFile?
+    var hasSaveFailed = false
+    var attempts: [String: (next: Instant, backoff: Instant.Span)] = [:]
+    var stops: [Void] = []
+
+    consuming func run() {
+        var wakeups: [Void] = []
+        while !isStopped() {
+            save()
+            exchange(keyring.takeWork())
+            stop.wait(until: Clock.now() + Self.pause, into: &stops)
+            guard !isStopped() else { break }
+            keyring.wakeups.wait(until: hasSaveFailed ? Clock.now() + .seconds(5) : .never, into: &wakeups)
+            wakeups.removeAll()
+        }
+        save()
+    }
+
+    private mutating func isStopped() -> Bool {
+        if stops.isEmpty { stop.drain(into: &stops) }
+        return !stops.isEmpty
+    }
+
+    private mutating func exchange(_ work: PeerKeyring.Work) {
+        guard work != PeerKeyring.Work() else { return }
+        let peers = keyring.peers
+        attempts = attempts.filter { peers[$0.key] != nil && Clock.now() < $0.value.next + Self.maxBackoff }
+        // A client per round keeps no idle connections open.
+        var client = SecretClient(keyring, name: configuration.name, files: files)
+        for name in work.deliveries where !isStopped() {
+            guard let secret = keyring.secret, let peer = peers[name], peer.isMember else { continue }
+            client.deliver(secret, to: peer.url)
+        }
+        for name in work.comparisons where !isStopped() {
+            guard let peer = peers[name], Clock.now() >= attempts[name]?.next ?? .zero else { continue }
+            compare(with: peer, among: peers, &client)
+            let backoff = attempts[name].map { min($0.backoff * 2, Self.maxBackoff) } ?? Self.pause
+            attempts[name] = (Clock.now() + backoff, backoff)
+        }
+    }
+
+    /// If this node's secret wins, the request itself makes the peer compare the two.
+    private func compare(
+        with peer: PeerKeyring.Peer, among peers: [String: PeerKeyring.Peer], _ client: inout SecretClient
+    ) {
+        switch client.offer(at: peer.url) {
+        case .offer(let offer):
+            let isWanted =
+                keyring.secret.map { peer.isMember && offer.summary.supersedes($0.summary) } ?? true
+            if isWanted { _ = client.request(offer, from: peer.url, isMember: peer.isMember) }
+        case .noSecret where keyring.secret == nil:
+            keyring.generate(isConfidential: peers.values.allSatisfy { $0.url.hasPrefix("https:") })
+        case .noSecret, .rejected, .failed: break
+        }
+    }
+
+    private mutating func save() {
+        guard let secret = keyring.secret else { return }
+        let file = PeerSecretFile(secret: secret, isRequired: keyring.isRequired)
+        guard file != saved else { return }
+        do throws(SystemError) {
+            try file.write(to: configuration.dataDirectory)
+            (saved, hasSaveFailed) = (file, false)
+        } catch {
+            if !hasSaveFailed { report(.warning("can't save the peer secret: \(error)")) }
+            hasSaveFailed = true
+        }
+    }
+}
