@@ -6,7 +6,7 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct DatagramCipherTests {
-    private let (first, second) = ([UInt8](repeating: 1, count: 16), [UInt8](repeating: 2, count: 16))
+    private let first = [UInt8](repeating: 1, count: 16), second = [UInt8](repeating: 2, count: 16)
     private let content = Array("a secret message".utf8)
 
     private func cipher(_ node: UInt64, _ keys: [[UInt8]], cluster: UInt64 = 7, counter: UInt32 = 0)

@@ -112,6 +112,23 @@ import Testing
                 == .join(through: [Self.url("b")], replacing: nil))
     }
 
+    @Test func `a cluster that requires credentials is asked for admission only by a stranger`() throws {
+        let joiner = configuration("a", join: ["b"])
+        #expect(try plan(joiner, [], others: .notMember) == .join(through: [Self.url("b")], replacing: nil))
+        #expect(waits(try plan(joiner, [], others: .refused("no delivery"))))
+        #expect(waits(try plan(configuration("a"), [], callers: ["b"], others: .refused("no delivery"))))
+    }
+
+    @Test func `a member that refuses the probe is alive, and is not replaced`() throws {
+        var view = view(of: "b", ["a": 1, "b": 2])
+        view.members = view.members.map {
+            .init(id: $0.id, name: $0.name, url: $0.name == "a" ? "http://old:1" : $0.url)
+        }
+        #expect(
+            try plan(configuration("a", join: ["b"]), [view], others: .refused("no delivery"))
+                == .join(through: [Self.url("b")], replacing: nil))
+    }
+
     @Test func `a view survives its encoding`() {
         var view = view(of: "b", ["a": 1, "b": .max], cluster: ClusterID(.max))
         (view.appliedIndex, view.checkpointIndex, view.checkpointTerm) = (LogIndex(9), LogIndex(8), Term(2))

@@ -84,7 +84,7 @@ extension ProblemCode {
             .unprovenPeer, "unproven_peer", 403, "Unproven peer",
             cause:
                 "Paths under /peer/ are for the cluster's nodes, and the request has no credentials of one: "
-                + "the cluster key, a node's certificate, or the secret that nodes share under authentication.",
+                + "the cluster key, a node's certificate, or the peer secret.",
             remedy:
                 "Start all nodes with the same --cluster-key-file, or with certificates for nodes. Clients "
                 + "use the other paths.",

@@ -76,7 +76,7 @@ extension NodeLoop {
         peerAuthentication.levels = -1
     }
 
-    /// Handles a peer's 403. It is normal for a moment after either has started, until the secret has arrived.
+    /// Handles a peer's 403. It is normal for a moment after a start, until the secret has arrived.
     func noteRejection(by peer: NodeID) {
         gate.keyring.compare(with: name(of: peer))
         rejections = rejections.filter { now - $0.value.last < .seconds(3) }

@@ -44,6 +44,8 @@ private struct ExchangeLoop: ~Copyable {
     var saved: PeerSecretFile?
     var hasSaveFailed = false
     var attempts: [String: (next: Instant, backoff: Instant.Span)] = [:]
+    /// Comparisons that wait for their backoff.
+    var deferred: Set<String> = []
     var stops: [Void] = []
 
     consuming func run() {
@@ -53,7 +55,9 @@ private struct ExchangeLoop: ~Copyable {
             exchange(keyring.takeWork())
             stop.wait(until: Clock.now() + Self.pause, into: &stops)
             guard !isStopped() else { break }
-            keyring.wakeups.wait(until: hasSaveFailed ? Clock.now() + .seconds(5) : .never, into: &wakeups)
+            var deadline = deferred.compactMap { attempts[$0]?.next }.min() ?? .never
+            if hasSaveFailed { deadline = min(deadline, Clock.now() + .seconds(5)) }
+            keyring.wakeups.wait(until: deadline, into: &wakeups)
             wakeups.removeAll()
         }
         save()
@@ -65,7 +69,9 @@ private struct ExchangeLoop: ~Copyable {
     }
 
     private mutating func exchange(_ work: PeerKeyring.Work) {
-        guard work != PeerKeyring.Work() else { return }
+        let comparisons = work.comparisons.union(deferred)
+        deferred = []
+        guard !comparisons.isEmpty || !work.deliveries.isEmpty else { return }
         let peers = keyring.peers
         attempts = attempts.filter { peers[$0.key] != nil && Clock.now() < $0.value.next + Self.maxBackoff }
         // A client per round keeps no idle connections open.
@@ -74,8 +80,12 @@ private struct ExchangeLoop: ~Copyable {
             guard let secret = keyring.secret, let peer = peers[name], peer.isMember else { continue }
             client.deliver(secret, to: peer.url)
         }
-        for name in work.comparisons where !isStopped() {
-            guard let peer = peers[name], Clock.now() >= attempts[name]?.next ?? .zero else { continue }
+        for name in comparisons where !isStopped() {
+            guard let peer = peers[name] else { continue }
+            guard Clock.now() >= attempts[name]?.next ?? .zero else {
+                deferred.insert(name)
+                continue
+            }
             compare(with: peer, among: peers, &client)
             let backoff = attempts[name].map { min($0.backoff * 2, Self.maxBackoff) } ?? Self.pause
             attempts[name] = (Clock.now() + backoff, backoff)
