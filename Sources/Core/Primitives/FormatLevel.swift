@@ -34,6 +34,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let cacheBudget = FormatLevel(3)
     /// From this one on, a process can take over a group membership and fence its holder.
     public static let memberFencing = FormatLevel(3)
+    /// From this one on, leases, requests and derived tokens have owners, which writes are checked against.
+    public static let owners = FormatLevel(3)
     /// What this build reads.
     public static let newest = FormatLevel(3)
 

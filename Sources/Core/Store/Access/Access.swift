@@ -121,6 +121,8 @@ public struct Access: Sendable {
     public internal(set) var roles: [String: AccessRole] = [:]
     /// The tokens by their ids; some may have ended.
     public internal(set) var tokens: [String: AccessToken] = [:]
+    /// For each derived token, the id of the token that it ends with.
+    var tokenParents: [String: String] = [:]
     /// How much they may use of each node, by their names; ``UseLimits/everybody`` stands for all others.
     public internal(set) var limits: [String: UseLimits] = [:]
 
@@ -138,8 +140,11 @@ public struct Access: Sendable {
             }
     }
 
-    /// What somebody may do; nil if he is not known, or not any more.
-    public func permissions(of who: Principal, at time: WallTime) -> Permissions? {
+    /// What somebody may do; nil if he is not known, or not any more. Commands are applied by the rules of
+    /// the agreed `level`; everything else goes by the newest.
+    public func permissions(
+        of who: Principal, at time: WallTime, level: FormatLevel = .newest
+    ) -> Permissions? {
         guard let user = users[who.user] else { return nil }
         guard let id = who.token else { return Permissions(grants(of: user.roles), nil) }
         guard let token = tokens[id], token.user == who.user, token.end.map({ time < $0 }) ?? true else {
@@ -147,7 +152,8 @@ public struct Access: Sendable {
         }
         guard let roles = token.roles else { return Permissions(grants(of: user.roles), token.scope) }
         let valid = user.isAdministrator ? roles : roles.filter(user.roles.contains)
-        return Permissions(grants(of: valid), token.scope)
+        let denials = level >= .owners ? grants(of: user.roles).filter(\.isDenial) : []
+        return Permissions(grants(of: valid) + denials, token.scope)
     }
 
     /// The role that is called so, that of administrators too.
@@ -194,8 +200,35 @@ public struct Permissions: Sendable, Equatable {
         switch reach {
         case .name(let name): unsafe name.withUnsafeBytes { unsafe allow(right, kind, $0) }
         case .all(let range): sight(right, kind).seesAll(of: range)
-        case .some: !sight(right, kind).isEmpty
+        case .some: !sight(right, kind).isEmpty || kind == .leases && includesLeases(right)
         }
+    }
+
+    /// Whether a denial covers this name.
+    func denies(_ right: Right, _ kind: ThingKind, _ name: [UInt8]) -> Bool {
+        grants.contains { $0.isDenial && $0.concerns(right, kind) && $0.names.contains(name) }
+    }
+
+    /// Whether the permissions for other resources reach some leases: those that the resources are under.
+    private func includesLeases(_ right: Right) -> Bool {
+        guard right == .read || right == .acquire, !denies(right, .leases, Lease.generatedPrefix) else {
+            return false
+        }
+        return ThingKind.leased.contains { allow(right, $0, .some) } || allow(.write, .kv, .some)
+            || right == .read && allow(.read, .kv, .some)
+    }
+
+    /// Whether a grant covers a lease whichever user owns it. To use a lease, the grant must name it:
+    /// `leases` and `leases:l-*` only say that a user may have leases. To read it, `read` is enough, unless
+    /// it is only implied by `acquire`.
+    func sharesLease(_ id: String, for right: Right) -> Bool {
+        grants.contains { grant in
+            guard !grant.isDenial, grant.concerns(right, .leases), grant.names.contains(id.utf8) else {
+                return false
+            }
+            if right == .read, !grant.rights.isDisjoint(with: [.read, .watch]) { return true }
+            return !grant.name.isEmpty && !(grant.isPrefix && Lease.isGenerated(id))
+        } && allow(right, .leases, .name(id))
     }
 
     /// The names of the things with which something may be done.
@@ -278,10 +311,12 @@ extension Access {
             let users: [String: AccessUser] = Self.read(.user, state),
             let roles: [String: AccessRole] = Self.read(.role, state),
             let tokens: [String: AccessToken] = Self.read(.token, state),
+            let parents: [String: String] = Self.read(.tokenParent, state),
             let limits: [String: UseLimits] = Self.read(.useLimits, state)
         else { return nil }
         (isEnabled, version) = (settings.isEnabled, settings.version)
         (self.users, self.roles, self.tokens, self.limits) = (users, roles, tokens, limits)
+        tokenParents = parents
     }
 
     private static func read<Value: Coded>(_ kind: RowKind, _ state: Coordination) -> [String: Value]? {
@@ -324,11 +359,22 @@ extension Keyspace {
         coordination.remove(RowKey(.role, name))
     }
 
+    mutating func setParent(_ parent: String, ofToken id: String) {
+        access.tokenParents[id] = parent
+        coordination.set(RowKey(.tokenParent, id), parent)
+    }
+
+    /// Removes tokens, and all that were derived from them.
     mutating func removeTokens(where isDoomed: (AccessToken) -> Bool) {
         // In whatever order: each is a row of its own.
-        for (id, token) in access.tokens where isDoomed(token) {
-            access.tokens[id] = nil
+        var doomed = access.tokens.values.filter(isDoomed).map(\.id)
+        let children = Dictionary(grouping: access.tokenParents, by: \.value)
+        while let id = doomed.popLast() {
+            guard access.tokens.removeValue(forKey: id) != nil else { continue }
+            access.tokenParents[id] = nil
             coordination.remove(RowKey(.token, id))
+            coordination.remove(RowKey(.tokenParent, id))
+            doomed += children[id, default: []].map(\.key)
         }
     }
 

@@ -236,9 +236,32 @@ package struct MakeToken: AccessAction {
         if let role = token.roles?.first(where: { state.access.role($0) == nil }) {
             throw .access(.roleNotFound(role))
         }
-        let made = try state.make(token, for: user)
+        let creator = state.sender?.who.token.flatMap { state.access.tokens[$0] }
+        let parent = creator?.user == user ? creator : nil
+        var new = token
+        if let parent { try new.restrict(to: parent, at: state.lastTime) }
+        let made = try state.make(new, for: user)
+        // A token without an expiry must be able to create its own replacement.
+        if let parent, parent.end != nil { state.setParent(parent.id, ofToken: token.id) }
         state.changeAccess()
         return made
+    }
+}
+
+extension NewToken {
+    /// Limits a token to the lifetime and the permissions of the token that creates it.
+    fileprivate mutating func restrict(to parent: AccessToken, at time: WallTime) throws(Refusal) {
+        let denied = Refusal.access(.denied(user: parent.user, .admin, .auth, name: []))
+        if let end = parent.end { timeToLive = min(timeToLive ?? .max, end.milliseconds - time.milliseconds) }
+        if let inherited = parent.roles, inherited != [AccessRole.administrator] {
+            // Leaving out a role could leave out a denial.
+            guard Set(roles ?? inherited) == Set(inherited) else { throw denied }
+            roles = inherited
+        }
+        if let inherited = parent.scope, inherited.kind != nil {
+            guard scope ?? inherited == inherited else { throw denied }
+            scope = inherited
+        }
     }
 }
 

@@ -14,12 +14,16 @@ package final class KnownPrincipal: Sendable {
     /// Another one comes with another password; nil if he was recognised by a token.
     package let passwordNumber: UInt64?
 
+    /// The bits of the user in request ids.
+    let requestTag: UInt64
+
     /// Who he is.
     package var who: Principal { judge.who }
 
     /// Looks somebody up.
-    package init(_ who: Principal, in access: Access, at time: WallTime) {
-        (judge, text, version) = (access.judge(who, at: time), who.text, access.version)
+    package init(_ who: Principal, in access: Access, at time: WallTime, level: FormatLevel = .newest) {
+        (judge, text, version) = (access.judge(who, at: time, level: level), who.text, access.version)
+        requestTag = RequestID.tag(of: who.user)
         end = who.token.flatMap { access.tokens[$0]?.end }
         passwordNumber = who.token == nil ? access.users[who.user]?.passwordNumber : nil
     }
@@ -44,7 +48,7 @@ extension Keyspace {
             if name.withUTF8({ unsafe Place.compare(UnsafeRawBufferPointer($0), text) == 0 }) { return known }
         }
         let who = unsafe Principal(String(decoding: text, as: UTF8.self))
-        let known = KnownPrincipal(who, in: access, at: lastTime)
+        let known = KnownPrincipal(who, in: access, at: lastTime, level: agreedLevel)
         recentPrincipals[place] = known
         return known
     }

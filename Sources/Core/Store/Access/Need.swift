@@ -6,6 +6,16 @@ public import Primitives
 /// A right to things of a kind that somebody needs for what he asks.
 package struct Need: Sendable, Equatable {
     package let right: Right, kind: ThingKind, reach: Reach
+    /// Whether the name comes from the state instead of the request.
+    private(set) var isConcealed = false
+
+    /// The same need for a name that the caller did not supply. A denial shows that name only to a caller
+    /// that may read the resource.
+    package var concealed: Need {
+        var need = self
+        need.isConcealed = true
+        return need
+    }
 
     /// The right to some of the things, or to all.
     package init(_ right: Right, _ kind: ThingKind, _ reach: Reach = .whole) {
@@ -26,9 +36,9 @@ package struct Need: Sendable, Equatable {
 package struct Judge: Sendable {
     let who: Principal
     /// Nil: nobody knows him.
-    private let permissions: Permissions?
-
-    init(_ who: Principal, _ permissions: Permissions?) { (self.who, self.permissions) = (who, permissions) }
+    let permissions: Permissions?
+    /// False while commands are applied by the rules from before ``FormatLevel/owners``.
+    let knowsOwners: Bool
 
     var isKnown: Bool { if case .some = permissions { true } else { false } }
 
@@ -40,9 +50,17 @@ package struct Judge: Sendable {
     package func refusal(of needs: [Need]) -> AccessRefusal? {
         do throws(AccessRefusal) {
             try demandIdentity()
-            for need in needs { try demand(need) }
+            try demand(all: needs)
             return nil
         } catch { return error }
+    }
+
+    package func allows(_ need: Need) -> Bool {
+        permissions?.allow(need.right, need.kind, need.reach) ?? false
+    }
+
+    fileprivate func demand(all needs: [Need]) throws(AccessRefusal) {
+        for need in needs { try demand(need) }
     }
 
     package func demand(_ need: Need) throws(AccessRefusal) {
@@ -54,10 +72,11 @@ package struct Judge: Sendable {
             case .all(let range): range.start
             case .some: []
             }
-        throw .denied(user: who.user, need.right, need.kind, name: name)
+        let isShown = !need.isConcealed || permissions.allow(.read, need.kind, need.reach)
+        throw .denied(user: who.user, need.right, need.kind, name: isShown ? name : [])
     }
 
-    fileprivate func demand(_ right: Right, _ key: UnsafeRawBufferPointer) throws(AccessRefusal) {
+    func demand(_ right: Right, _ key: UnsafeRawBufferPointer) throws(AccessRefusal) {
         guard let permissions else { throw .unknownPrincipal }
         guard unsafe !permissions.allow(right, .kv, key) else { return }
         throw unsafe .denied(user: who.user, right, .kv, name: [UInt8](key))
@@ -69,11 +88,6 @@ package struct Judge: Sendable {
 
     fileprivate func demand(_ right: Right, key: [UInt8]) throws(AccessRefusal) {
         try demand(Need(right, .kv, .name(key)))
-    }
-
-    /// Keys that are put under somebody's lease end with it.
-    fileprivate func demand(_ lease: LeaseChoice) throws(AccessRefusal) {
-        if case .existing(let id) = lease { try demand(Need(.acquire, .leases, id)) }
     }
 }
 
@@ -90,8 +104,10 @@ extension SeatKind {
 
 extension Access {
     /// Somebody with his rights of some moment.
-    package func judge(_ who: Principal, at time: WallTime) -> Judge {
-        Judge(who, permissions(of: who, at: time))
+    package func judge(_ who: Principal, at time: WallTime, level: FormatLevel = .newest) -> Judge {
+        Judge(
+            who: who, permissions: permissions(of: who, at: time, level: level), knowsOwners: level >= .owners
+        )
     }
 }
 
@@ -139,11 +155,11 @@ extension Keyspace {
         case .leasedPut(let put, let condition, let returnPrevious, let lease):
             try unsafe judge.demand(.write, put.key)
             if condition != nil || returnPrevious { try unsafe judge.demand(.read, put.key) }
-            try judge.demand(lease)
+            try demand(lease, of: judge)
         case .coordinate(let command):
             guard let needs = needs(of: command, by: judge) else { return }
             try judge.demandIdentity()
-            for need in needs { try judge.demand(need) }
+            try judge.demand(all: needs)
         }
     }
 
@@ -155,7 +171,7 @@ extension Keyspace {
                 .version(let key, _, _), .lease(let key, _, _):
                 try judge.demand(.read, key: key)
             case .count(let range, _, _): try judge.demand(Need(.read, .kv, .all(range)))
-            case .leaseExists(let id, _): try judge.demand(Need(.read, .leases, id))
+            case .leaseExists(let id, _): try judge.demand(all: needs(to: .read, lease: id, by: judge))
             case .held(let fence, _): try judge.demand(.read, fence.seat)
             }
         }
@@ -167,7 +183,7 @@ extension Keyspace {
             case .leasedPut(let key, _, let returnPrevious, let lease):
                 try judge.demand(.write, key: key)
                 if returnPrevious { try judge.demand(.read, key: key) }
-                try judge.demand(lease)
+                try demand(lease, of: judge)
             case .deleteRange(let range): try judge.demand(Need(.write, .kv, .all(range)))
             case .increment(let key, _):
                 try judge.demand(.write, key: key)
@@ -188,13 +204,18 @@ extension Keyspace {
         case .timers, .agree, .abandon: nil
         case .lease(let command): needs(of: command, by: judge)
         case .history: [Need(.admin, .cluster)]
-        case .cancel(.id): [Need(.write, .requests)]
+        case .cancel(.id(let id)):
+            judge.knowsOwners && id.wasSent(by: judge.who.user) ? [] : [Need(.write, .requests)]
         case .cancel(.key(_, let principal)):
             principal == judge.who.user ? [] : [Need(.write, .requests)]
         case .announce: [Need(.write, .participants)]
-        case .act(let action): action.value.needs(in: self, by: judge.who)
-        case .seat(let command): needs(of: command)
-        case .task(let command): needs(of: command)
+        case .act(let action):
+            action.value.needs(in: self, by: judge.who).map {
+                judge.knowsOwners ? $0 + needs(toAttachTo: action.value.attachedLease, by: judge) : $0
+            }
+        case .seat(let command): needs(of: command, by: judge)
+        case .task(let command):
+            needs(of: command) + (judge.knowsOwners ? references(in: command, by: judge) : [])
         case .job(let command):
             switch command {
             case .begin, .cancel: [Need(.write, .jobs)]
@@ -209,36 +230,29 @@ extension Keyspace {
         }
     }
 
-    /// With a lease everything ends that is under it, the keys of others too.
     private func needs(of command: LeaseCommand, by judge: Judge) -> [Need] {
-        func end(_ id: String) -> [Need] {
-            var needs = [Need(.acquire, .leases, id)]
-            // There may be very many: the first that is forbidden is enough.
-            forEachKey(ofLease: id) { row in
-                guard unsafe (try? judge.demand(.write, row.record.key)) == nil else { return true }
-                needs.append(Need(.write, .kv, .name(row.key)))
-                return false
-            }
-            return needs
-        }
         switch command {
-        case .grant(let terms):
-            // The store makes a name that begins like this.
-            return terms.id.map { [Need(.acquire, .leases, $0)] }
-                ?? [Need(.acquire, .leases, .all(.prefix(Array("l-".utf8))))]
+        case .grant(let terms): return [needToGrantLease(terms.id, by: judge)]
         case .renew(let id, let timeToLive):
             let isShorter = timeToLive.map { $0 < lease(id)?.terms.timeToLive ?? 0 } ?? false
-            return isShorter ? end(id) : [Need(.acquire, .leases, id)]
-        case .revoke(let id): return end(id)
+            return isShorter ? needsToEnd(lease: id, by: judge) : needs(to: .acquire, lease: id, by: judge)
+        case .revoke(let id): return needsToEnd(lease: id, by: judge)
         }
     }
 
-    private func needs(of command: SeatCommand) -> [Need] {
+    private func needs(toAttachTo lease: String?, by judge: Judge) -> [Need] {
+        lease.map { needs(to: .acquire, lease: $0, by: judge) } ?? []
+    }
+
+    private func demand(_ lease: LeaseChoice, of judge: Judge) throws(AccessRefusal) {
+        if case .existing(let id) = lease { try judge.demand(all: needs(toAttachTo: id, by: judge)) }
+    }
+
+    private func needs(of command: SeatCommand, by judge: Judge) -> [Need] {
         func need(_ right: Right, _ seat: SeatName) -> Need { Need(right, seat.kind.things, seat.name) }
         switch command {
         case .acquire(let request):
-            return [need(.acquire, request.seat)]
-                + (request.lease.map { [Need(.acquire, .leases, $0)] } ?? [])
+            return [need(.acquire, request.seat)] + needs(toAttachTo: request.lease, by: judge)
         case .release(let seat, _), .renew(let seat, _), .proclaim(let seat, _, _):
             return [need(.acquire, seat)]
         case .configure(let name, _): return [Need(.write, .semaphores, name)]
@@ -249,7 +263,7 @@ extension Keyspace {
     private func needs(of command: TaskCommand) -> [Need] {
         /// Of a task that there is not nothing is told but that.
         func need(_ right: Right, _ id: TaskID) -> [Need] {
-            [task(id).map { Need(right, .tasks, $0.kind) } ?? Need(right, .tasks, .some)]
+            [task(id).map { Need(right, .tasks, $0.kind).concealed } ?? Need(right, .tasks, .some)]
         }
         switch command {
         case .add(let task): return [Need(.write, .tasks, task.kind)]
@@ -265,6 +279,23 @@ extension Keyspace {
         case .schedule(let name, let plan):
             return [Need(.write, .schedules, name), Need(.write, .tasks, plan.task.kind)]
         case .unschedule(let name): return [Need(.write, .schedules, name)]
+        }
+    }
+
+    /// The permissions for other resources that a task command names. A dependency reveals the state of its
+    /// task, and a claim uses the capacity of a registered worker.
+    private func references(in command: TaskCommand, by judge: Judge) -> [Need] {
+        func dependencies(of new: NewTask) -> [Need] {
+            new.after.compactMap { task($0)?.kind }.filter { !judge.allows(Need(.write, .tasks, $0)) }
+                .map { Need(.read, .tasks, $0).concealed }
+        }
+        switch command {
+        case .add(let task): return dependencies(of: task)
+        case .addMany(let batch): return batch.items.flatMap { dependencies(of: $0.task) }
+        case .claim(let name, _, _): return worker(name) == nil ? [] : [Need(.acquire, .workers, name)]
+        case .heartbeat, .progress, .complete, .fail, .release, .cancel, .register, .remove, .schedule,
+            .unschedule:
+            return []
         }
     }
 }

@@ -22,6 +22,22 @@ package struct PasswordForm: Sendable, Equatable {
         (self.cost, self.blocks, self.lanes, self.salt, self.hash) = (cost, blocks, lanes, salt, hash)
     }
 
+    /// The memory that one check takes, in bytes (RFC 7914).
+    package var memoryBytes: Int { 128 * blocks << cost }
+
+    /// Whether a check takes more memory or time than that of a hash which this program creates.
+    package var isCostly: Bool {
+        let standard = Self.standard
+        return memoryBytes > standard.memoryBytes
+            || memoryBytes * lanes > standard.memoryBytes * standard.lanes
+    }
+
+    /// The parameters that this program chooses.
+    package static let standard = PasswordForm(salt: [], hash: [])
+
+    /// The memory that one check may take on a node with this memory limit.
+    package static func maxMemory(within limit: Int) -> Int { max(standard.memoryBytes, limit / 8) }
+
     package var text: String {
         "scrypt:\(cost):\(blocks):\(lanes):\(hexadecimal(salt)):\(hexadecimal(hash))"
     }

@@ -41,13 +41,7 @@ extension Keyspace {
     package var reader: Principal? { viewer?.judge.who }
 
     /// Whether the reader has a right; everybody has all as long as nobody in particular reads.
-    package func allowsReader(_ need: Need) -> Bool {
-        guard let judge = viewer?.judge else { return true }
-        do throws(AccessRefusal) {
-            try judge.demand(need)
-            return true
-        } catch { return false }
-    }
+    package func allowsReader(_ need: Need) -> Bool { viewer?.judge.allows(need) ?? true }
 
     /// Users in the order of their names, from the one after `cursor` on.
     package func users(after cursor: String?, limit: Int) -> [AccessUser] {

@@ -15,6 +15,8 @@ package protocol Action: Fielded {
     static var leastLevel: FormatLevel { get }
     /// The rights that somebody needs for it; nil: it is for everybody.
     func needs(in state: Keyspace, by who: Principal) -> [Need]?
+    /// The existing lease that it attaches something to, which the caller must be allowed to use.
+    var attachedLease: String? { get }
     /// Changes the state, or nothing if it throws.
     func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> Given
     /// What it gives while there is nothing, if a request may wait until there is something: it is tried
@@ -27,6 +29,7 @@ extension Action {
     package static var needsRoom: Bool { false }
     package static var endsLeases: Bool { false }
     package static var leastLevel: FormatLevel { .first }
+    package var attachedLease: String? { nil }
     package static var nothing: Given? { nil }
     package var waitsFor: RowKey? { nil }
 }

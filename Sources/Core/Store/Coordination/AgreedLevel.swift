@@ -17,6 +17,8 @@ extension Keyspace {
         if level > agreedLevel {
             coordination.set(RowKey(.agreedLevel), level)
             agreedLevel = level
+            // Their permissions were worked out by the rules of the old level.
+            recentPrincipals = []
         }
         return .coordinated(.agreedLevel(agreedLevel))
     }

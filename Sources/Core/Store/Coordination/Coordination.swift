@@ -213,6 +213,15 @@ public enum RowKind: UInt8, Sendable {
     case groupPlaces = 91
     /// A member of a group, by the group's name and its own.
     case groupMember = 92
+
+    /// The user that owns a lease, by the lease's id.
+    case leaseOwner = 130
+    /// The user that waits for a lock, an election or a semaphore, by the waiter's row.
+    case waiterOwner = 131
+    /// The token that a token ends with, by the id of the derived one.
+    case tokenParent = 132
+    /// The task with a dedupe id that a task of another kind had taken, by its kind and the id.
+    case kindDedupe = 133
 }
 
 /// The key of a row: its kind, then names, each ended by a zero byte, and numbers, which sort as such.

@@ -58,14 +58,14 @@ extension Keyspace {
             } else if let known = knownOutcome(of: id, once, principal: principal) {
                 outcome = known
             } else {
-                outcome = unsafe carryOut(command.operation, behind: fences, id: id)
+                outcome = unsafe carryOut(command.operation, behind: fences, id: id, by: sender)
                 if let once, !outcome.isProvisional {
                     rememberOutcome(outcome, of: id, once, principal: principal)
                 }
                 if coordination.outcomes.waiting > 0 { coordination.settleOutcomes() }
             }
         } else {
-            outcome = unsafe carryOut(command.operation, behind: fences, id: id)
+            outcome = unsafe carryOut(command.operation, behind: fences, id: id, by: sender)
         }
         coordination.storeTaskCounts()
         if id != .none {
@@ -79,13 +79,16 @@ extension Keyspace {
     }
 
     private mutating func carryOut(
-        _ operation: consuming OperationView, behind fences: [Fence], id: RequestID
+        _ operation: consuming OperationView, behind fences: [Fence], id: RequestID,
+        by sender: KnownPrincipal?
     ) -> Outcome {
         if let refusal = refusal(of: fences) { return .refused(refusal) }
-        return unsafe carryOut(operation, id: id)
+        return unsafe carryOut(operation, id: id, by: sender)
     }
 
-    private mutating func carryOut(_ operation: consuming OperationView, id: RequestID) -> Outcome {
+    private mutating func carryOut(
+        _ operation: consuming OperationView, id: RequestID, by sender: KnownPrincipal?
+    ) -> Outcome {
         if !quotas.isEmpty, let refusal = unsafe overdraft(of: operation) { return .refused(refusal) }
         switch unsafe consume operation {
         case .put(let put, let condition, let returnPrevious):
@@ -105,6 +108,8 @@ extension Keyspace {
         case .leasedPut(let put, let condition, let returnPrevious, let lease):
             return unsafe self.put(put, condition, returnPrevious: returnPrevious, lease: lease)
         case .coordinate(let command):
+            if let sender, sender.judge.isKnown, sender.judge.knowsOwners { self.sender = sender }
+            defer { self.sender = nil }
             return carryOut(command, id: id, term: appliedTerm)
         }
     }

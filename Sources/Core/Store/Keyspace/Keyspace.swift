@@ -37,6 +37,9 @@ public struct Keyspace: Sendable {
     public internal(set) var access = Access()
     /// Who has sent commands lately. No part of the state.
     var recentPrincipals: [KnownPrincipal?] = []
+    /// The user whose coordination command is being applied, from ``FormatLevel/owners`` on. No part of the
+    /// state: nil between commands.
+    var sender: KnownPrincipal?
     /// How much may be stored under some prefixes.
     var quotas: [Quota] = []
     /// On whose behalf this copy is read; nil: everything is shown.

@@ -59,7 +59,7 @@ struct RowFootprint: Sendable, Equatable {
         case .outcome, .cancelled, .outcomeAge, .waitingOutcome, .largeOutcome: return .idempotencyRecords
         case .evictedKeys: return .evictedKeys
         case .task, .taskPart, .taskLane, .readyTask, .taskDependent, .taskDedupe, .finishedTask, .worker,
-            .workerClaim, .schedule, .dueSchedule:
+            .workerClaim, .schedule, .dueSchedule, .kindDedupe:
             return .tasks
         case .job, .jobPart, .partPayload, .returnedPart, .soleClaim, .finishedJob: return .jobs
         case .queue, .queueBatch, .message, .messageBody, .readyMessage, .messageID, .dedupeOrder, .handout:

@@ -36,7 +36,7 @@ extension RouteEntry {
                 let said = try said(asked, api, ["user", "password"])
                 let user = try said.name("user", or: "root")
                 return (
-                    try said.password(),
+                    try said.password().map { .plain($0) },
                     { secrets in
                         FoundAccess {
                             ($0.user, $0.password) = (user, secrets.password)
@@ -114,17 +114,19 @@ extension RouteEntry {
             let name = try api.thing("user", asked)
             guard Access.isName(name) else { throw Problem(.badRequest, "the name of a user \(nameForm)") }
             let said = try said(asked, api, ["password", "password_hash", "roles"])
-            let (roles, hash) = (try said.names("roles"), try said.hash())
+            let roles = try said.names("roles")
+            let hash = try said.hash(maxMemory: api.settings.limits.passwordHashBytes)
             let drops = said.json["password"] == .null
             let password = drops ? nil : try said.password()
             guard password == nil && !drops || hash == nil else {
                 throw Problem.invalid("password_hash", "and password exclude each other")
             }
             return (
-                password,
+                password.map { .plain($0) } ?? hash.map { .hashed($0) },
                 { secrets in
                     PutUser {
-                        ($0.user, $0.password) = (name, secrets.password ?? hash)
+                        $0.user = name
+                        $0.password = secrets.password ?? hash.map { Sealed(Array($0.text.utf8)) }
                         ($0.roles, $0.dropsPassword) = (roles, drops)
                     }
                 }
@@ -333,12 +335,18 @@ private struct Said {
     }
 
     /// A hash as this program makes it.
-    func hash() throws(Problem) -> Sealed? {
+    func hash(maxMemory: Int) throws(Problem) -> PasswordForm? {
         guard let text = try text("password_hash") else { return nil }
-        guard PasswordForm(text) != nil else {
+        guard let hash = PasswordForm(text) else {
             throw Problem.invalid("password_hash", "is of the form \(PasswordForm.pattern)")
         }
-        return Sealed(Array(text.utf8))
+        guard hash.memoryBytes <= maxMemory else {
+            throw Problem.invalid(
+                "password_hash",
+                "takes \(hash.memoryBytes >> 20) MiB to check; this node's --memory-limit allows "
+                    + "\(maxMemory >> 20) MiB")
+        }
+        return hash
     }
 
     /// Milliseconds; a number alone is one of seconds.

@@ -59,7 +59,9 @@ extension NativeAPI {
     ) -> [Need]? {
         switch route.entry.demand {
         case .nothing: return nil
-        case .identity: return []
+        case .identity:
+            guard case .secret(let secret) = plan, secret.importsCostlyHash else { return [] }
+            return [Need(.admin, .auth)]
         case .right(let right, let kind, .recipients):
             return plan.recipients.map { Need(right, kind, $0) }
         case .right(let right, let kind, .some): return [Need(right, kind, .some)]
@@ -73,7 +75,8 @@ extension NativeAPI {
             return [own] + step.messages.flatMap(\.names).map { Need(.write, kind, inbox(Array($0.utf8))) }
         case .right(let right, let kind, .task):
             let name = capture(of: request, on: route.entry).map { String(decoding: $0, as: UTF8.self) } ?? ""
-            return [TaskID(name).flatMap(kindOf).map { Need(right, kind, $0) } ?? Need(right, kind, .some)]
+            let need = TaskID(name).flatMap(kindOf).map { Need(right, kind, $0).concealed }
+            return [need ?? Need(right, kind, .some)]
         case .right(let right, let kind, .parameter(let parameter)):
             let name = (try? Parameters(request.query, of: route.entry))?[parameter]
             return [Need(right, kind, name.map { .name($0) } ?? .whole)]

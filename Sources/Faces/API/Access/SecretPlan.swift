@@ -17,14 +17,37 @@ public struct SecretPlan: Sendable {
         package init() {}
     }
 
+    /// The password that a request sets.
+    enum Password {
+        /// It is to be hashed.
+        case plain(Sealed)
+        /// The client has hashed it.
+        case hashed(PasswordForm)
+    }
+
     /// The password to be hashed; nil: none was chosen.
-    package let password: Sealed?
+    package private(set) var password: Sealed?
+    /// Whether it stores a hash that costs more to check than the standard one. Anybody can make a node
+    /// check it, so only an administrator may.
+    private(set) var importsCostlyHash = false
     /// Whether it is for a token.
     package let makesToken: Bool
     /// The wording of the answer.
     package let traits: RequestTraits
     /// The write, with what was made.
     package let write: @Sendable (Secrets) throws(Problem) -> WritePlan
+
+    init(
+        password: Password?, makesToken: Bool, traits: RequestTraits,
+        write: @escaping @Sendable (Secrets) throws(Problem) -> WritePlan
+    ) {
+        (self.makesToken, self.traits, self.write) = (makesToken, traits, write)
+        switch password {
+        case .plain(let password): self.password = password
+        case .hashed(let hash): importsCostlyHash = hash.isCostly
+        case nil: break
+        }
+    }
 }
 
 extension RouteEntry {
@@ -35,7 +58,7 @@ extension RouteEntry {
         told: @escaping @Sendable (Reply<A>, SecretPlan.Secrets) -> Telling,
         _ read:
             @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> (
-                password: Sealed?, action: @Sendable (SecretPlan.Secrets) -> A
+                password: SecretPlan.Password?, action: @Sendable (SecretPlan.Secrets) -> A
             )
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, demand, Parameter.routing) { api, asked throws(Problem) in

@@ -4,6 +4,7 @@ public import Clocks
 public import HTTP
 import JSON
 public import Primitives
+package import Store
 public import WatchForms
 
 /// What is asked of a node's transitions.
@@ -90,6 +91,8 @@ public struct TransitionRecord: Sendable {
     public var time: WallTime
     /// When, on the node's hybrid clock: greater for each transition.
     public var hybrid: HybridTime
+    /// The permission to read its subject.
+    package var need = Need(.read, .cluster)
 
     /// Makes a record of these parts.
     public init(

@@ -38,9 +38,13 @@ extension NativeAPI {
         guard let id = query.id else {
             return renderList(query, keyspace: keyspace, traits: traits, context: context)
         }
-        guard let lease = keyspace.lease(id) else {
+        if let denial = keyspace.readerDenial(ofLease: id) {
+            return problem(Self.problem(denial), traits: traits, context: context)
+        }
+        guard let stored = keyspace.lease(id) else {
             return problem(Self.problem(.leaseNotFound(id)), traits: traits, context: context)
         }
+        let lease = keyspace.redacted(stored)
         let keys = query.withKeys ? keyspace.keys(ofLease: id, limit: Self.mostKeys + 1) : []
         let held = keyspace.fences(ofLease: id, limit: Self.mostLocks + 1)
         return json(revision: keyspace.revision, traits: traits, context: context) { json in
@@ -90,17 +94,15 @@ extension NativeAPI {
     private func renderList(
         _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
-        let leases = keyspace.leases(after: query.after, limit: query.limit + 1)
-        var next: String?
-        if leases.count > query.limit {
-            let last = Array(leases[query.limit - 1].id.utf8)
-            next = CursorPosition(revision: .zero, place: .key(last)).token(for: LeaseQuery.fingerprint)
+        let (leases, last) = keyspace.readableLeases(after: query.after, limit: query.limit)
+        let next = last.map {
+            CursorPosition(revision: .zero, place: .key(Array($0.utf8))).token(for: LeaseQuery.fingerprint)
         }
         var response = json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()
             json.name("items")
             json.beginArray()
-            for lease in leases.prefix(query.limit) {
+            for lease in leases {
                 json.beginObject()
                 write(lease, left: remaining(lease, context), to: &json)
                 json.endObject()

@@ -11,6 +11,9 @@ extension NativeAPI {
         _ request: RequestName, shown: [UInt8], keyspace: borrowing Keyspace, traits: RequestTraits,
         context: AnswerContext
     ) -> HTTP.Response {
+        if let denial = keyspace.readerDenial(ofRequest: request) {
+            return problem(Self.problem(denial), traits: traits, context: context)
+        }
         let state = keyspace.state(of: request)
         if case .key = request, state == .unknown {
             let problem = Problem(

@@ -121,6 +121,8 @@ public struct MessageRecord: Sendable, Equatable {
     public var stamp = Stamp()
     /// By what it is recognised if it is sent again.
     public var once: OnceKey?
+    /// The user that sent it; nil without authentication.
+    public var user: String?
     /// To whom.
     public var recipients: [Recipient] = []
 

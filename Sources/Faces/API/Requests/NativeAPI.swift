@@ -75,6 +75,8 @@ public struct NativeAPI: Sendable {
         public var messageBytes = 64 << 10
         /// How many messages one request may send.
         public var messageCount = 1_000
+        /// The memory that checking an imported password hash may take, in bytes.
+        public var passwordHashBytes = Int.max
         /// The limits of a Parley node.
         public init() {}
     }

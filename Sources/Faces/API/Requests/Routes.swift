@@ -134,10 +134,12 @@ extension RouteEntry {
         route(
             .grantLease, .post, "/leases", .acquire(.leases, .some),
             [.ttl, .id, .name, .meta, .onExpire, .lockDelay, .hold, .onDisconnect] + Parameter.routing),
-        route(.getLease, .get, "/leases/{id}", .read(.leases), Parameter.freshness + [.keys]),
-        route(.revokeLease, .delete, "/leases/{id}", .acquire(.leases), Parameter.routing),
-        route(.renewLease, .post, "/leases/{id}/renew", .acquire(.leases), [.ttl] + Parameter.routing),
-        route(.holdLease, .get, "/leases/{id}/hold", .acquire(.leases), [.onDisconnect] + Parameter.routing),
+        route(.getLease, .get, "/leases/{id}", .read(.leases, .some), Parameter.freshness + [.keys]),
+        route(.revokeLease, .delete, "/leases/{id}", .acquire(.leases, .some), Parameter.routing),
+        route(.renewLease, .post, "/leases/{id}/renew", .acquire(.leases, .some), [.ttl] + Parameter.routing),
+        route(
+            .holdLease, .get, "/leases/{id}/hold", .acquire(.leases, .some),
+            [.onDisconnect] + Parameter.routing),
         route(.getRequest, .get, "/requests/{id}", .identity, Parameter.freshness),
         route(.cancelRequest, .post, "/requests/{id}/cancel", .identity, Parameter.routing),
     ]
@@ -169,7 +171,8 @@ extension RouteEntry {
         route(
             .releaseTask, .post, "/tasks/{task}/release", .acquire(.tasks, .task), [.token] + Parameter.fenced
         ),
-        route(.listWorkers, .get, "/workers", .read(.workers), Parameter.freshness + [.limit, .cursor]),
+        route(
+            .listWorkers, .get, "/workers", .read(.workers, .some), Parameter.freshness + [.limit, .cursor]),
         route(
             .registerWorker, .put, "/workers/{worker}", .acquire(.workers),
             [.ttl, .capacity, .labels, .hold, .onDisconnect]

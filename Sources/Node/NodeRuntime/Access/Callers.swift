@@ -73,12 +73,6 @@ final class Callers {
         connection.slot < bySlot.count && bySlot[Int(connection.slot)]?.generation == connection.generation
     }
 
-    /// A lease that has a name by now is held on a connection: the right to that one counts.
-    func hold(_ lease: String, on connection: ConnectionID) {
-        guard self[connection]?.needs == [Need(.acquire, .leases, .some)] else { return }
-        self[connection]?.needs = [Need(.acquire, .leases, lease)]
-    }
-
     /// Somebody was recognised by a token in this `Authorization`.
     func remember(_ field: ArraySlice<UInt8>, of known: KnownPrincipal, on connection: ConnectionID) {
         let isShared = shared[known.who].map {

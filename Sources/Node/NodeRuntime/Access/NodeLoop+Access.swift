@@ -206,6 +206,7 @@ extension NodeLoop {
 
     /// A password was hashed.
     func take(_ result: PasswordResult) {
+        if let warning = result.warning { report(.warning(warning)) }
         let tickets = callers.passwords.end(result.ticket, isRight: result.isRight, at: now)
         for ticket in tickets.isEmpty ? [result.ticket] : tickets {
             switch requests.remove(ticket) {

@@ -5,6 +5,7 @@ import Gossip
 import HTTP
 import HTTPServer
 import Primitives
+import Store
 import WatchForms
 import Watches
 
@@ -31,10 +32,13 @@ extension NodeLoop {
                 connection, api.render(events: views, of: plan, isWhole: start.isKnown, context: context()))
         case .show(let id):
             let roster = roster
+            let event = layer.events.event(id).flatMap {
+                allows(Need(.read, .events, $0.topic), on: connection) ? $0 : nil
+            }
             answer(
                 connection,
                 api.render(
-                    event: id, layer.events.event(id).flatMap { layer.view(of: $0) },
+                    event: id, event.flatMap { layer.view(of: $0) },
                     coverage: layer.events.coverage(of: id), of: plan, names: { roster.name(of: $0) },
                     isOrigin: id.origin == roster.own, context: context()))
         case .follow(let query, let format, let most, let wait):

@@ -103,20 +103,11 @@ extension NodeLoop {
         let own = members.findings(by: witness) + members.relevant(diagnosis.own + told.flatMap(\.findings))
         let unknown = members.unknown + told.flatMap(\.unknown)
         for (connection, traits) in consultation.askers {
-            let shared = diagnosis.shared.filter { sees($0.need, on: connection) }.flatMap(\.findings)
+            let shared = diagnosis.shared.filter { allows($0.need, on: connection) }.flatMap(\.findings)
             var report = Report(of: configuration.name, own + shared, unknown: unknown)
             report.memory = memoryBreakdown.categories.map { .init($0.name, .integer(Int64($0.bytes))) }
             answer(connection, api.render(report, traits: traits, context: context()))
         }
-    }
-
-    /// What somebody may not see is left out, as in lists.
-    private func sees(_ need: Need, on connection: ConnectionID) -> Bool {
-        guard let caller = callers[connection] else { return true }
-        do throws(AccessRefusal) {
-            try judge(caller.who).demand(need)
-            return true
-        } catch { return false }
     }
 
     /// Looks at what only shows over time.

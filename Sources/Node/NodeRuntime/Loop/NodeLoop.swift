@@ -195,6 +195,7 @@ final class NodeLoop {
         settings.corsOrigins = configuration.corsOrigins
         settings.allowedHosts = configuration.allowHosts
         settings.limits.pageBytes = configuration.memory.share(of: .max)
+        settings.limits.passwordHashBytes = PasswordForm.maxMemory(within: configuration.memory.limit)
         settings.memberNames = roster.members.map(\.name)
         settings.algorithms =
             [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
@@ -416,7 +417,7 @@ final class NodeLoop {
         case .changed(let row): lookAgain(at: row)
         case .stepped(let step):
             metrics.stepped(step)
-            tell(TransitionTrail.Step(step))
+            record(step)
         case .replaced: lookAgainAtAll()
         case .readable(let token): finishRead(token)
         case .readRefused(let token, let refusal): failRead(token, refusal)

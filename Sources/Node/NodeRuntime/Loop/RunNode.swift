@@ -248,7 +248,9 @@ private func run(
         named: "long reads", owning: ReadLoop(api: loop.api, inbox: longReads, reports: mailbox)
     ) { $0.run() }
     let passwordThread = try startThread(
-        named: "passwords", owning: PasswordLoop(inbox: passwords, reports: mailbox)
+        named: "passwords",
+        owning: PasswordLoop(
+            inbox: passwords, reports: mailbox, maxMemory: loop.api.settings.limits.passwordHashBytes)
     ) { $0.run() }
     let backupThread = try startThread(
         named: "backups", owning: BackupLoop(store: store, inbox: backups, reports: mailbox)

@@ -14,7 +14,8 @@ extension NodeLoop {
 
     /// Sends a message. Who is not known here is looked for in the newest state, unless it `isCurrent`.
     func message(_ plan: MessagePlan, on connection: ConnectionID, isCurrent: Bool) {
-        if let record = plan.once.flatMap({ outbox.record(under: $0.key) }) {
+        let user = user(on: connection)
+        if let record = plan.once.flatMap({ outbox.record(under: $0.key, by: user) }) {
             return answerAgain(plan, record, on: connection)
         }
         if !isCurrent, stranger(in: plan) != nil {
@@ -22,7 +23,7 @@ extension NodeLoop {
             return step(.read(token: token, deadline: now + .seconds(5)))
         }
         do throws(LinkRefusal) {
-            let record = try post(plan, traced[connection]?.trace)
+            let record = try post(plan, by: user, traced[connection]?.trace)
             if plan.wait != nil { return awaitEnd(of: record.id, plan, on: connection) }
             var context = context()
             context.requestID = record.id
@@ -50,7 +51,8 @@ extension NodeLoop {
     func messages(
         _ plans: [MessagePlan], _ traits: RequestTraits, on connection: ConnectionID, isCurrent: Bool
     ) {
-        let known = plans.map { plan in plan.once.flatMap { outbox.record(under: $0.key) } }
+        let user = user(on: connection)
+        let known = plans.map { plan in plan.once.flatMap { outbox.record(under: $0.key, by: user) } }
         if let place = plans.indices.first(where: { known[$0] != nil && known[$0]?.once != plans[$0].once }) {
             return answer(connection, api.reusedKey(at: place, traits: traits, context: context()))
         }
@@ -67,7 +69,9 @@ extension NodeLoop {
         }
         let trace = traced[connection]?.trace
         // Only what a list never has can be too long.
-        let records = zip(plans, known).compactMap { plan, known in known ?? (try? post(plan, trace)) }
+        let records = zip(plans, known).compactMap { plan, known in
+            known ?? (try? post(plan, by: user, trace))
+        }
         answer(connection, api.render(messages: records, traits: traits, context: context()))
     }
 
@@ -80,7 +84,7 @@ extension NodeLoop {
     /// Sends a message to all of its recipients, with the clocks of the step that it is a part of, if it is;
     /// throws only if it is too long.
     func post(
-        _ plan: MessagePlan, _ trace: TraceContext?, _ step: Stamp? = nil
+        _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ step: Stamp? = nil
     ) throws(LinkRefusal) -> MessageRecord {
         let id = requestIDs.next(at: wall)
         if step == nil { clocks.tick(at: wall) }
@@ -93,7 +97,7 @@ extension NodeLoop {
         var record = MessageRecord(
             id: id, delivery: plan.delivery, ordering: plan.ordering, channel: plan.channel, from: plan.from,
             sent: wall, until: WallTime(milliseconds: wall.milliseconds + Int64(plan.ttl.milliseconds)))
-        (record.stamp, record.once) = (stamp, plan.once)
+        (record.stamp, record.once, record.user) = (stamp, plan.once, user)
         record.stamp.vector = nil
         var ways: [(place: Int, node: NodeID, numbers: [UInt64])] = []
         for (place, name) in names.enumerated() {

@@ -26,7 +26,9 @@ extension NodeLoop {
         let trace = traced[connection]?.trace
         try check(step, outcome.stamp, trace)
         // Nothing but what is too long for one datagram is refused here, and reliable messages may be.
-        outcome.sent = step.messages.compactMap { try? post($0, trace, outcome.stamp).id }
+        outcome.sent = step.messages.compactMap {
+            try? post($0, by: user(on: connection), trace, outcome.stamp).id
+        }
         if let state = step.state {
             _ = inboxes.show(ParticipantState(json: state, time: wall, stamp: outcome.stamp), of: name)
         }

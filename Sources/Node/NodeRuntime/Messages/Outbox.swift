@@ -16,6 +16,12 @@ final class Outbox {
         var number: UInt64
     }
 
+    /// Each user has its own idempotency keys.
+    private struct Key: Hashable {
+        var user: String?
+        var key: String
+    }
+
     private var records: [RequestID: MessageRecord] = [:]
     /// The oldest first; those that are gone are passed over.
     private var order = FIFO<RequestID>()
@@ -26,7 +32,7 @@ final class Outbox {
     private var logged: [UInt64: (id: RequestID, place: Int)] = [:]
     private var kept: [RequestID: [UInt64]] = [:]
     /// The latest message under each idempotency key.
-    private var keys: [String: RequestID] = [:]
+    private var keys: [Key: RequestID] = [:]
     /// Messages of which somebody wants to know the end.
     private var awaited: Set<RequestID> = []
     /// Those of them whose state has changed.
@@ -36,8 +42,8 @@ final class Outbox {
     func record(_ id: RequestID) -> MessageRecord? { records[id] }
 
     /// The message that was sent under a key, unless nobody took it: who was refused may try again.
-    func record(under key: String) -> MessageRecord? {
-        guard let record = keys[key].flatMap({ records[$0] }),
+    func record(under key: String, by user: String? = nil) -> MessageRecord? {
+        guard let record = keys[Key(user: user, key: key)].flatMap({ records[$0] }),
             record.recipients.contains(where: { $0.state != .refused && $0.state != .unknown })
         else { return nil }
         return record
@@ -46,10 +52,11 @@ final class Outbox {
     /// Remembers a message whose recipients stand as it says; the oldest gives way.
     func add(_ record: MessageRecord) {
         records[record.id] = record
-        if let once = record.once { keys[once.key] = record.id }
+        if let once = record.once { keys[Key(user: record.user, key: once.key)] = record.id }
         order.append(record.id)
         while records.count > Self.most, let oldest = order.next() {
-            let key = records.removeValue(forKey: oldest)?.once?.key
+            let removed = records.removeValue(forKey: oldest)
+            let key = removed?.once.map { Key(user: removed?.user, key: $0.key) }
             if let key, keys[key] == oldest { keys[key] = nil }
             open[oldest] = nil
             for number in kept.removeValue(forKey: oldest) ?? [] { logged[number] = nil }
@@ -110,7 +117,9 @@ final class Outbox {
     // MARK: Logged messages
 
     /// A message is in the state, with these numbers in the inboxes of its recipients.
-    func add(_ record: MessageRecord, _ deliveries: [LoggedDelivery]) {
+    func add(_ record: MessageRecord, _ deliveries: [LoggedDelivery], by user: String? = nil) {
+        var record = record
+        record.user = user
         add(record)
         for (place, delivery) in deliveries.enumerated() {
             guard case .kept(let number) = delivery else { continue }

@@ -24,7 +24,7 @@ extension NodeLoop {
         if let message = plan.message,
             let (record, deliveries) = api.record(of: plan, id: id, outcome: outcome, at: wall)
         {
-            outbox.add(record, deliveries)
+            outbox.add(record, deliveries, by: user(on: connection))
             if message.wait != nil { return awaitEnd(of: id, message, on: connection) }
         }
         let context = writeContext(plan, id)
@@ -117,7 +117,7 @@ extension NodeLoop {
             return
         }
         server.watch(connection)
-        callers.hold(lease.id, on: connection)
+        requirePermissions(forLease: lease.id, on: connection)
         let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
         // It is renewed at once, which tells exactly until when it is held.
         holds[connection] = Hold(

@@ -66,9 +66,8 @@ extension NodeLoop {
         case .message(let plan): message(plan, on: connection, isCurrent: false)
         case .messages(let plans, let traits): messages(plans, traits, on: connection, isCurrent: false)
         case .messageRecord(let id, let traits):
-            answer(
-                connection,
-                api.render(record: outbox.record(id), of: id, traits: traits, context: context()))
+            let record = readableRecord(id, on: connection)
+            answer(connection, api.render(record: record, of: id, traits: traits, context: context()))
         case .events(let plan): handleEvents(plan, on: connection)
         case .transitions(let plan): follow(plan, on: connection)
         case .audit(let plan): show(plan, on: connection)
@@ -134,7 +133,7 @@ extension NodeLoop {
             return refuse(connection, .upgradeUnfinished, plan.traits)
         }
         let token = requests.insert(.write(connection, plan))
-        let id = requestIDs.next(at: wall)
+        let id = requestIDs.next(at: wall).sent(by: callers.known(on: connection))
         underWay.note(id, on: connection)
         if plan.traits.flags.contains(.explain) { writeTimes.begin(id, at: now) }
         submit(

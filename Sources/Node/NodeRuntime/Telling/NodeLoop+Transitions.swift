@@ -3,7 +3,9 @@ import API
 import Clocks
 import HTTP
 import HTTPServer
+import NodeCore
 import Primitives
+import Replication
 import Store
 import WatchForms
 import Watches
@@ -15,9 +17,31 @@ extension NodeLoop {
         streams.stir(.transitions)
     }
 
+    /// Records a step of the replicated state, with the permission to read its subject.
+    func record(_ step: CoordinationStep) {
+        var record = TransitionTrail.Step(step)
+        record.need =
+            switch step {
+            case .lease(let id, _): Need(.read, .leases, id)
+            case .seat(let seat, _, _, _, _, _): Need(.read, seat.kind.things, seat.name)
+            case .task(let id, _, _, _, _, _): needToRead(id)
+            case .part: Need(.read, .jobs)
+            case .member(let group, _, _, _, _): Need(.read, .groups, group)
+            }
+        tell(record)
+    }
+
+    /// The kind is looked up only if there are users. Without it, the step is for readers of all tasks.
+    private func needToRead(_ task: TaskID) -> Need {
+        let kind = node.replica.keyspace.access.isFounded ? node.replica.keyspace.task(task)?.kind : nil
+        return kind.map { Need(.read, .tasks, $0) } ?? Need(.read, .tasks)
+    }
+
     func follow(_ plan: TransitionPlan, on connection: ConnectionID) {
+        let reader = callers.known(on: connection)?.who
+        let readable = ReadableTransitions(trail) { [unowned self] in reader.map(judge) }
         let source = LogSource(
-            trail, plan.query, after: trail.place(after: plan.query.after), plan.format, api)
+            readable, plan.query, after: trail.place(after: plan.query.after), plan.format, api)
         begin(
             source, api.transitionStream(of: plan, context: context()), most: plan.most, wait: plan.wait,
             plan.traits, on: connection)

@@ -2,14 +2,13 @@
 import API
 import Clocks
 import Primitives
-import WatchForms
-import Watches
+import Store
 
 /// The newest steps of each algorithm.
 ///
 /// An object of the node loop's, and of nobody else. Each algorithm has room of its own, so that a thousand
 /// locks don't make anybody forget the last election of a leader.
-final class TransitionTrail: FollowedLog {
+final class TransitionTrail {
     /// So many are kept of each algorithm.
     static let most = 1_000
 
@@ -19,6 +18,8 @@ final class TransitionTrail: FollowedLog {
         var subject: String
         var from, to, cause, reason: String
         var details: [(name: String, value: TransitionRecord.Detail)] = []
+        /// The permission to read its subject.
+        var need = Need(.read, .cluster)
 
         /// A step that is in the algorithm's specification, from types that are.
         init<Cause: SpecifiedCause>(
@@ -65,7 +66,6 @@ final class TransitionTrail: FollowedLog {
 
     /// Another one for every process of the node.
     let process: UInt64
-    static let topic = StreamTopic.transitions
     /// How many there ever were.
     private(set) var placed: UInt64 = 0
     private var rings: [String: Ring] = [:]
@@ -75,11 +75,12 @@ final class TransitionTrail: FollowedLog {
     /// Writes a step down.
     func note(_ step: Step, time: WallTime, hybrid: HybridTime) {
         placed += 1
-        rings[step.algorithm, default: Ring()].append(
-            TransitionRecord(
-                id: TransitionID(process: process, number: placed), algorithm: step.algorithm,
-                subject: step.subject, from: step.from, to: step.to, cause: step.cause, reason: step.reason,
-                details: step.details, time: time, hybrid: hybrid))
+        var record = TransitionRecord(
+            id: TransitionID(process: process, number: placed), algorithm: step.algorithm,
+            subject: step.subject, from: step.from, to: step.to, cause: step.cause, reason: step.reason,
+            details: step.details, time: time, hybrid: hybrid)
+        record.need = step.need
+        rings[step.algorithm, default: Ring()].append(record)
     }
 
     /// Where a stream begins that wants what came after this one, and whether that is known here.
@@ -103,18 +104,9 @@ final class TransitionTrail: FollowedLog {
         rings.reduce(0) { query.includes($1.key) ? max($0, $1.value.dropped) : $0 }
     }
 
-    func piece(
-        _ query: TransitionQuery, after place: UInt64, most: Int, bytes: Int, _ format: WatchFormat,
-        _ api: NativeAPI
-    ) -> LogPiece {
-        LogPiece(records(query, after: place, most: most), upTo: placed, bytes: bytes, \.id) {
-            api.line(of: $0, format)
-        }
-    }
-
-    /// The first `most` records after a place that a query asks for, in their order.
+    /// The first `most` records after a place that a query asks for and the reader may see, in their order.
     func records(
-        _ query: TransitionQuery, after place: UInt64, most: Int
+        _ query: TransitionQuery, after place: UInt64, most: Int, readBy reader: Judge? = nil
     ) -> (records: [TransitionRecord], isCut: Bool) {
         var found: [TransitionRecord] = []
         for (algorithm, ring) in rings where query.includes(algorithm) {
@@ -123,6 +115,7 @@ final class TransitionTrail: FollowedLog {
             for index in ring.count(upTo: place)..<ring.records.count where taken <= most {
                 let record = ring[index]
                 guard query.subject == nil || query.subject == record.subject else { continue }
+                guard reader?.allows(record.need) ?? true else { continue }
                 found.append(record)
                 taken += 1
             }

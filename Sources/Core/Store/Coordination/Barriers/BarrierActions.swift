@@ -51,6 +51,8 @@ package struct ArriveAtBarrier: Action {
         try arrival.fields(&f)
     }
 
+    package var attachedLease: String? { arrival.lease }
+
     package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
         [Need(.acquire, .barriers, barrier)]
     }

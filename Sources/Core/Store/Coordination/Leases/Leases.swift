@@ -102,7 +102,9 @@ extension Keyspace {
                 return .refused(.coordination(.leaseExists(id)))
             }
             guard hasRoom else { return .refused(.coordination(.full)) }
-            return .coordinated(.lease(.granted(grantLease(terms, isPrivate: false))))
+            let lease = grantLease(terms, isPrivate: false)
+            coordination.setOwner(sender?.who.user, ofLease: lease.id)
+            return .coordinated(.lease(.granted(lease)))
         case .renew(let id, let timeToLive):
             if isPlanted(.renewalRevives), lease(id) == nil {
                 let terms = LeaseTerms(id: id, timeToLive: timeToLive ?? 1_000)
@@ -133,9 +135,9 @@ extension Keyspace {
     }
 
     /// The rows of what is held under a lease.
-    func holds(ofLease id: String) -> [RowKey] {
+    func holds(ofLease id: String, limit: Int = .max) -> [RowKey] {
         let prefix = RowKey(.leasedHold, id)
-        return coordination.keys(prefix).map {
+        return coordination.keys(prefix, limit: limit).map {
             RowKey(bytes: [UInt8]($0.bytes.dropFirst(prefix.bytes.count)))
         }
     }
@@ -178,7 +180,7 @@ extension Keyspace {
         for id in ids {
             guard let lease = lease(id) else { continue }
             coordination.disarm(lease.timer)
-            coordination.remove(RowKey(.lease, id))
+            coordination.removeLease(id)
             coordination.news.append(.changed(RowKey(.lease, id)))
             coordination.news.append(.stepped(.lease(id, haveExpired ? .expired : .revoked)))
             if !(haveExpired && isPlanted(.expiryLeavesKeys)) { ended.append(lease) }
@@ -198,7 +200,7 @@ extension Keyspace {
             coordination.first(RowKey(.leasedHold, id)) == nil
         else { return }
         coordination.disarm(lease.timer)
-        coordination.remove(RowKey(.lease, id))
+        coordination.removeLease(id)
         coordination.news.append(.changed(RowKey(.lease, id)))
         coordination.news.append(.stepped(.lease(id, .unused)))
     }

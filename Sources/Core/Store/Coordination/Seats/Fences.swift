@@ -28,14 +28,15 @@ extension Keyspace {
         coordination.keys(seat.holds, limit: 1).first?.lastNumber
     }
 
-    /// What is held under a lease, at most `limit` of it: locks, elections, then semaphores, by their names.
+    /// What is held under a lease and visible to the reader, at most `limit` of it: locks, elections, then
+    /// semaphores, by their names.
     public func fences(ofLease id: String, limit: Int) -> [Fence] {
         let start = RowKey(.leasedHold, id).bytes.count
         let rows = coordination.keys(RowKey(.leasedHold, id, [RowKind.seatHold.rawValue]), limit: limit)
         return rows.map { row in
             let hold = RowKey(bytes: [UInt8](row.bytes.dropFirst(start)))
             return Fence(SeatName(of: hold), token: hold.lastNumber)
-        }
+        }.filter { allowsReader(Need(.read, $0.seat.kind.things, $0.seat.name)) }
     }
 
     /// The refusal of a command with these fences; nil if all their tokens are current.

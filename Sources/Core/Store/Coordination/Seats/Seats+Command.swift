@@ -36,7 +36,7 @@ extension Keyspace {
         let isFirst = state.waiters == 0 || (isPlanted(.readerOvertakes) && request.mode == .read)
         if isFirst, state.admits(seat.kind, request.mode, permits: request.permits) {
             let waiter = SeatWaiter(request, id, at: lastTime)
-            return .coordinated(.seat(.granted(grant(seat, waiter, .granted))))
+            return .coordinated(.seat(.granted(grant(seat, waiter, .granted, user: sender?.who.user))))
         }
         guard request.wait > 0 else {
             let block = block(seat, position: Int(state.waiters) + 1)
@@ -46,17 +46,19 @@ extension Keyspace {
             return .refused(.coordination(.seat(.tooManyWaiters(seat))))
         }
         let place = coordination.enqueue(request, id, at: lastTime, state)
+        if request.lease == nil { coordination.setOwner(sender?.who.user, ofWaiter: place) }
         // Only candidates can come before others who wait.
         let position =
             seat.kind == .election ? coordination.position(of: place) : Int(state.waiters) + 1
         return .coordinated(.seat(.waiting(position: position)))
     }
 
-    /// Lets somebody in who may be let in.
+    /// Lets somebody in who may be let in. A lease that is created for it belongs to `user`.
     private mutating func grant(
-        _ seat: SeatName, _ waiter: SeatWaiter, _ cause: SeatCause
+        _ seat: SeatName, _ waiter: SeatWaiter, _ cause: SeatCause, user: String?
     ) -> SeatGrant {
         let lease = waiter.lease ?? grantLease(LeaseTerms(timeToLive: waiter.timeToLive), isPrivate: true).id
+        if waiter.lease == nil { coordination.setOwner(user, ofLease: lease) }
         let token = isPlanted(.tokenRepeats) ? coordination.lastNumber : coordination.nextNumber()
         let hold = SeatHold(
             request: waiter.request, owner: waiter.owner, mode: waiter.mode, permits: waiter.permits,
@@ -184,8 +186,9 @@ extension Keyspace {
                 continue
             }
             guard state.admits(seat.kind, waiter.mode, permits: waiter.permits) else { return }
+            let user = coordination.owner(ofWaiter: row)
             coordination.removeWaiter(row, nil)
-            let grant = grant(seat, waiter, .turn)
+            let grant = grant(seat, waiter, .turn, user: user)
             coordination.news.append(.settled(waiter.request, .seat(.granted(grant))))
         }
     }
@@ -236,6 +239,7 @@ extension Coordination {
         if let lease = waiter.lease { letGo(row, of: lease) }
         if waiter.request != .none { forget(waiter.request) }
         remove(row)
+        removeOwner(ofWaiter: row)
         if let cause { tell(seat, waiter.owner, 0, from: .waiting, to: .outside, cause) }
         if var state = self.seat(seat) {
             state.waiters -= 1

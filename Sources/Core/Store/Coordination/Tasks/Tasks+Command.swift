@@ -40,10 +40,16 @@ extension Keyspace {
         return .task(.added(task.id, task.state, isNew: true))
     }
 
-    /// The task that was added before with the same dedupe id, as long as it is kept.
+    /// The task that was added before with the same dedupe id, as long as it is kept. Permissions go by kind, so
+    /// with authentication a task of another kind does not count.
     func knownTask(as new: NewTask) -> TaskRecord? {
-        guard let dedupe = new.dedupe, let row = coordination.bytes(.taskDedupe(dedupe)) else { return nil }
-        return coordination.task(TaskID(RowKey(bytes: row).lastNumber))
+        guard let dedupe = new.dedupe,
+            let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
+                ?? coordination.bytes(.taskDedupe(dedupe)),
+            let task = coordination.task(TaskID(RowKey(bytes: row).lastNumber))
+        else { return nil }
+        let isPerKind = access.isEnabled && agreedLevel >= .owners
+        return !isPerKind || task.kind.utf8.elementsEqual(new.kind.utf8) ? task : nil
     }
 
     /// In how many milliseconds a task may be claimed.
@@ -185,8 +191,11 @@ extension Refusal {
 // MARK: - Reads
 
 extension Keyspace {
-    /// The task with this id, nil if there is none.
-    public func task(_ id: TaskID) -> TaskRecord? { coordination.task(id) }
+    /// The task with this id, nil if there is none that the reader may see.
+    public func task(_ id: TaskID) -> TaskRecord? {
+        guard let task = coordination.task(id) else { return nil }
+        return viewer == nil || allowsReader(Need(.read, .tasks, task.kind)) ? task : nil
+    }
 
     /// What is to be done; nothing for a task that was completed.
     public func payload(of id: TaskID) -> [UInt8] { coordination.bytes(.part(.payload, of: id)) ?? [] }
@@ -236,12 +245,13 @@ extension Keyspace {
     /// How many tasks a worker has that is known.
     public func claimCount(of worker: String) -> Int { coordination.claimCount(of: worker) }
 
-    /// Workers in the order of their names, from the one after `cursor` on.
+    /// The workers that the reader may see in the order of their names, from the one after `cursor` on.
     public func workers(after cursor: String? = nil, limit: Int) -> [Worker] {
         var workers: [Worker] = []
         coordination.forEach(RowKey(.worker), after: cursor.map { RowKey(.worker, $0) }) { _, value in
             guard workers.count < limit else { return false }
-            workers.append(Coordination.decode(value))
+            let worker: Worker = Coordination.decode(value)
+            if allowsReader(Need(.read, .workers, worker.name)) { workers.append(worker) }
             return true
         }
         return workers

@@ -112,7 +112,9 @@ extension Coordination {
     private mutating func forget(_ finished: FinishedTask) {
         let id = TaskID(finished.task)
         guard let task = task(id) else { return }
-        if let dedupe = task.dedupe { remove(.taskDedupe(dedupe)) }
+        if let dedupe = task.dedupe, !remove(.taskDedupe(dedupe, of: task.kind)) {
+            remove(.taskDedupe(dedupe))
+        }
         for part in TaskParts.all where task.parts.contains(part) { remove(.part(part, of: id)) }
         remove(.task(id))
         taskCounts.finishedBytes -= finished.bytes

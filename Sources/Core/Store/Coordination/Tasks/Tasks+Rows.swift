@@ -51,6 +51,9 @@ extension RowKey {
         RowKey(bytes: RowKey(.taskDedupe).bytes + Array(id.utf8))
     }
 
+    /// Used instead if a task of another kind has the id.
+    static func taskDedupe(_ id: String, of kind: String) -> RowKey { RowKey(.kindDedupe, kind, id.utf8) }
+
     /// What is noted of a request that has claimed these tasks.
     fileprivate static func taskHandout(_ tasks: [UInt64]) -> RowKey {
         tasks.reduce(RowKey(.taskHandout)) { $0.followed(by: $1) }
@@ -160,7 +163,11 @@ extension Coordination {
             dedupe: new.dedupe, createdAt: time, due: WallTime(milliseconds: time.milliseconds + delay),
             standing: .ready, lane: lane)
         set(.payload, of: &task, new.payload)
-        if let dedupe = new.dedupe { set(.taskDedupe(dedupe), bytes: RowKey.task(id).bytes) }
+        if let dedupe = new.dedupe {
+            let row: RowKey =
+                has(.taskDedupe(dedupe)) ? .taskDedupe(dedupe, of: new.kind) : .taskDedupe(dedupe)
+            set(row, bytes: RowKey.task(id).bytes)
+        }
         var blockers: UInt32 = 0
         var lost: TaskID?
         for other in new.after {
