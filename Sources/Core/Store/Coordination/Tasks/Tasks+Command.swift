@@ -40,8 +40,8 @@ extension Keyspace {
         return .task(.added(task.id, task.state, isNew: true))
     }
 
-    /// The task that was added before with the same dedupe id, as long as it is kept. Permissions go by kind, so
-    /// with authentication a task of another kind does not count.
+    /// The task that was added before with the same dedupe id, as long as it is kept. Permissions go by
+    /// kind, so with authentication a task of another kind does not count.
     func knownTask(as new: NewTask) -> TaskRecord? {
         guard let dedupe = new.dedupe,
             let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
