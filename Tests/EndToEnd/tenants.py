@@ -251,9 +251,9 @@ def probe_bodies(token, paths, parameters):
         (f"/kv/{OWN}/count?op=incr", None, {"Idempotency-Key": "k1"}),
         (f"/messages/{OWN}?key=reliable", "x", None),
     ]:
-        answer = must(token, "POST", target, body, headers)
-        if answer.get("id") in paths["tasks"] + paths["messages"]:
-            violations.append(f"POST {target} returns the owner's resource: {answer}")
+        status, _, text = call(token, "POST", target, body, headers)
+        if status >= 300 or json.loads(text).get("id") in paths["tasks"] + paths["messages"]:
+            violations.append(f"POST {target} collides with the owner's request: {text.strip()}")
 
 
 def prepare(token):
@@ -287,7 +287,7 @@ def main():
             sweep(token, *route, paths, parameters)
     after = observe(owner, views)
     violations.extend(f"{view} changed: {before[view]} -> {after[view]}" for view in views if before[view] != after[view])
-    if must(owner, "GET", f"/inbox/{NAME}?ack=none")["depth"] != 2:
+    if json.loads(call(owner, "GET", f"/inbox/{NAME}?ack=none")[2]).get("depth") != 2:
         violations.append("the owner's inbox changed")
     print("\n".join([*dict.fromkeys(violations), f"{len(routes)} routes, {count} requests"]))
 
