@@ -36,6 +36,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let memberFencing = FormatLevel(3)
     /// From this one on, nodes prove a generated secret to each other, and encrypt their datagrams.
     public static let peerSecret = FormatLevel(3)
+    /// From this one on, leases, requests and derived tokens have owners, which writes are checked against.
+    public static let owners = FormatLevel(3)
     /// What this build reads.
     public static let newest = FormatLevel(3)
 
