@@ -7,6 +7,23 @@ import Primitives
 import Store
 import Testing
 
+/// The requests of the interface's description.
+func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Request] {
+    let document = try JSONValue(parsing: documentOnDisk())
+    return try #require(document["paths"]?.members).flatMap { path in
+        (path.value.members ?? []).flatMap { $0.value["x-parley-examples"]?.elements ?? [] }
+    }.compactMap { example in
+        guard
+            let method = HTTP.Method.allCases.first(where: {
+                $0.name.description == example["method"]?.string
+            })
+        else { return nil }
+        var fields = extra
+        for member in example["headers"]?.members ?? [] { fields[member.name] = member.value.string }
+        return request(method, example["target"]?.string ?? "", fields, body: example["body"]?.string)
+    }
+}
+
 @Suite struct `Demands` {
     /// Everything else needs to know who asks.
     static let open = [
@@ -19,26 +36,9 @@ import Testing
         #expect(RouteEntry.all.filter { $0.demand == .nothing }.map(\.name) == Self.open)
     }
 
-    /// The requests of the interface's description.
-    private func examples() throws -> [HTTP.Request] {
-        let document = try JSONValue(parsing: documentOnDisk())
-        return try #require(document["paths"]?.members).flatMap { path in
-            (path.value.members ?? []).flatMap { $0.value["x-parley-examples"]?.elements ?? [] }
-        }.compactMap { example in
-            guard
-                let method = HTTP.Method.allCases.first(where: {
-                    $0.name.description == example["method"]?.string
-                })
-            else { return nil }
-            var fields: [String: String] = [:]
-            for member in example["headers"]?.members ?? [] { fields[member.name] = member.value.string }
-            return request(method, example["target"]?.string ?? "", fields, body: example["body"]?.string)
-        }
-    }
-
     @Test func `name what the request is about`() throws {
         var routes: Set<String> = []
-        for request in try examples() {
+        for request in try exampleRequests() {
             let (plan, route) = api.planAndRoute(for: request)
             let place = try #require(route)
             let needs = api.needs(of: request, plan, on: place, kindOf: { _ in nil })
@@ -179,11 +179,24 @@ import Testing
         #expect(try fixture.get("/auth")?.json["has_administrator"]?.serialized() == Array("false".utf8))
         let refused = api.problem(.unauthenticated, context: fixture.context)
         #expect(refused.status == 401)
-        #expect(refused.fieldText("WWW-Authenticate") == "Bearer, Basic realm=\"parley\"")
+        #expect(try challenges(of: refused) == [#"Bearer realm="parley""#, #"Basic realm="parley""#])
         // A page's script asks for the password itself; for Basic the browser would ask before it.
         var traits = RequestTraits()
         traits.flags.insert(.isByScript)
         let forScript = api.problem(.unauthenticated, traits: traits, context: fixture.context)
-        #expect(forScript.fieldText("WWW-Authenticate") == "Bearer")
+        #expect(try challenges(of: forScript) == [#"Bearer realm="parley""#])
+    }
+
+    /// The `WWW-Authenticate` headers as they are sent.
+    private func challenges(of response: HTTP.Response) throws -> [String] {
+        let moment = Moment(now: .zero, wallTime: WallTime(milliseconds: 0), server: "test")
+        var connection = Connection(at: moment)
+        connection.received(Array("GET / HTTP/1.1\r\nHost: n\r\n\r\n".utf8), at: moment)
+        let request = connection.nextRequest()
+        try #require(request != nil)
+        connection.respond(response, at: moment)
+        let name = "WWW-Authenticate: "
+        return String(decoding: connection.output, as: UTF8.self).split(separator: "\r\n")
+            .filter { $0.hasPrefix(name) }.map { String($0.dropFirst(name.count)) }
     }
 }

@@ -124,24 +124,23 @@ import Testing
             Issue.record("no import")
             return
         }
-        guard case .fenced([Fence(SeatName(.lock, "l"), token: 3)], .batch)? = plan.batches.first?.operation
+        guard case .fenced([Fence(SeatName(.lock, "l"), token: 3)], .batch)? = plan.commands.first?.operation
         else {
-            Issue.record("not fenced: \(plan.batches)")
+            Issue.record("not fenced: \(plan.commands)")
             return
         }
         let fixture = Fixture()
         let stale = Outcome.refused(.fenceStale(Fence(SeatName(.lock, "l"), token: 3), current: 5))
-        let refused = api.render(import: plan, outcomes: [.outcome(stale)], context: fixture.context)
+        let refused = plan.response(after: [.outcome(stale)], fixture.context)
         #expect(refused.status == 412 && refused.code == "fence_stale")
         let lines = #"{"key":"a","value":"1"}"# + "\n" + #"{"key":"a","value":"2"}"#
         guard case .importLines(let two) = fenced(lines) else {
             Issue.record("no import")
             return
         }
-        let halfway = api.render(
-            import: two,
-            outcomes: [.outcome(.batch([.put(Revision(2))], revision: Revision(2))), .outcome(stale)],
-            context: fixture.context)
+        let halfway = two.response(
+            after: [.outcome(.batch([.put(Revision(2))], revision: Revision(2))), .outcome(stale)],
+            fixture.context)
         #expect(halfway.status == 200)
         #expect(halfway.lines.map { $0["error"]?.string } == [nil, "fence_stale", nil])
     }

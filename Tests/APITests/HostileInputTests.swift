@@ -43,7 +43,7 @@ import Testing
                 }
             case .answer(let response): #expect(response.status != 500)
             case .importLines, .local, .transfer, .message, .messages, .messageRecord, .broadcast, .events,
-                .transitions, .audit, .fault, .secret:
+                .transitions, .audit, .fault, .secret, .deferred:
                 break
             }
         }

@@ -5,6 +5,36 @@ import Primitives
 import Store
 import Testing
 
+extension ImportPlan {
+    /// Runs the import to its end as a node does. `pauses` counts the steps without a command.
+    func run(_ apply: (Batch, OnceKey?) -> BatchOutcome) -> (plan: ImportPlan, pauses: Int) {
+        var (plan, pauses) = (self, 0)
+        while true {
+            switch plan.next() {
+            case .commit(let batch, let once): plan.record(apply(batch, once))
+            case .pause: pauses += 1
+            case .finish: return (plan, pauses)
+            }
+        }
+    }
+
+    /// All commands of the import.
+    var commands: [Batch] {
+        var commands: [Batch] = []
+        _ = run { batch, _ in
+            commands.append(batch)
+            return .outcome(.batch([], revision: .zero))
+        }
+        return commands
+    }
+
+    /// The response if the commands end like this; the import must not send more.
+    func response(after outcomes: [BatchOutcome], _ context: AnswerContext) -> HTTP.Response {
+        var outcomes = outcomes[...]
+        return api.render(import: run { _, _ in outcomes.removeFirst() }.plan, context: context)
+    }
+}
+
 @Suite struct `Imports` {
     private func planned(_ body: String, query: String = "") throws -> ImportPlan {
         guard case .importLines(let plan) = plan(.post, "/kv\(query)", body: body) else {
@@ -14,8 +44,8 @@ import Testing
     }
 
     private func carryOut(_ plan: ImportPlan, _ fixture: inout Fixture) -> HTTP.Response {
-        let outcomes = plan.batches.map { BatchOutcome.outcome(fixture.apply($0.operation)) }
-        return api.render(import: plan, outcomes: outcomes, context: fixture.context)
+        let done = plan.run { batch, once in .outcome(fixture.apply(batch.operation, once: once)) }.plan
+        return api.render(import: done, context: fixture.context)
     }
 
     @Test func `tell each line's revision, and count at the end`() throws {
@@ -109,13 +139,13 @@ import Testing
         throws
     {
         let many = (1...300).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n")
-        #expect(try planned(many).batches.map(\.lines.count) == [128, 128, 44])
-        #expect(try planned(many).batches[1].lines.first == 129)
+        #expect(try planned(many).commands.map(\.lines.count) == [128, 128, 44])
+        #expect(try planned(many).commands[1].lines.first == 129)
         let value = String(repeating: "x", count: 400_000)
         let large = (1...4).map { #"{"key":"k\#($0)","value":"\#(value)"}"# }.joined(separator: "\n")
-        #expect(try planned(large).batches.map(\.lines) == [[1, 2], [3, 4]])
+        #expect(try planned(large).commands.map(\.lines) == [[1, 2], [3, 4]])
         let repeated = ["a", "b", "a", "a"].map { #"{"key":"\#($0)","value":"v"}"# }.joined(separator: "\n")
-        #expect(try planned(repeated).batches.map(\.lines) == [[1, 2], [3], [4]])
+        #expect(try planned(repeated).commands.map(\.lines) == [[1, 2], [3], [4]])
     }
 
     @Test func `with mode=create leave alone what is there`() throws {
@@ -140,12 +170,7 @@ import Testing
             }
             return plan
         }
-        func carryOut(_ plan: ImportPlan) -> HTTP.Response {
-            let outcomes = plan.batches.enumerated().map { number, batch in
-                BatchOutcome.outcome(fixture.apply(batch.operation, once: plan.once?.part(number)))
-            }
-            return api.render(import: plan, outcomes: outcomes, context: fixture.context)
-        }
+        func carryOut(_ plan: ImportPlan) -> HTTP.Response { self.carryOut(plan, &fixture) }
         let first = carryOut(try keyed(lines))
         #expect(first.lines.last?["applied"]?.integer == 200)
         fixture.put("k1", "changed")
@@ -159,17 +184,53 @@ import Testing
         var fixture = Fixture()
         let body = (1...200).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n")
         let plan = try planned(body)
-        let first = BatchOutcome.outcome(fixture.apply(plan.batches[0].operation))
-        let response = api.render(
-            import: plan, outcomes: [first, .failed(.outcomeUnknown)], context: fixture.context)
+        let first = BatchOutcome.outcome(fixture.apply(plan.commands[0].operation))
+        let response = plan.response(after: [first, .failed(.outcomeUnknown)], fixture.context)
         #expect(response.status == 200)
         #expect(response.lines.last?["applied"]?.integer == 128)
         #expect(response.lines[128]["error"]?.string == "outcome_unknown")
         #expect(response.lines[128]["applied"]?.string == "unknown")
-        let none = api.render(import: plan, outcomes: [.failed(.noLeader)], context: fixture.context)
+        let none = plan.response(after: [.failed(.noLeader)], fixture.context)
         #expect(none.status == 503)
         #expect(none.code == "no_leader")
-        let short = api.render(import: plan, outcomes: [first], context: fixture.context)
-        #expect(short.lines[128]["error"]?.string == "overloaded")
+    }
+
+    @Test func `send nothing after a command that failed, and report the remaining lines`() throws {
+        var fixture = Fixture()
+        let plan = try planned((1...2000).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n"))
+        let first = BatchOutcome.outcome(fixture.apply(plan.commands[0].operation))
+        let lines = plan.response(after: [first, .failed(.outcomeUnknown)], fixture.context).lines
+        #expect(lines.dropLast().map { $0["line"]?.integer } == (1...2000).map { $0 })
+        #expect(lines[256]["error"]?.string == "no_leader" && lines[1999]["error"]?.string == "no_leader")
+        #expect(lines.last?["failed"]?.integer == 2000 - 128)
+    }
+
+    @Test func `are parsed in steps, and reported in the order of the lines`() throws {
+        var fixture = Fixture()
+        let isGood = { (line: Int) in line > 3000 && line % 700 == 0 }
+        let body = (1...6000).map { isGood($0) ? #"{"key":"k\#($0)","value":"v"}"# : "x" }
+        let plan = try planned(body.joined(separator: "\n"))
+        let (done, pauses) = plan.run { batch, _ in .outcome(fixture.apply(batch.operation)) }
+        #expect(pauses >= 10)
+        let lines = api.render(import: done, context: fixture.context).lines.dropLast()
+        #expect(lines.map { $0["line"]?.integer } == (1...6000).map { $0 })
+        #expect(lines.map { $0["error"] == nil } == (1...6000).map(isGood))
+    }
+
+    @Test func `with many lines and no valid one are refused like short ones`() throws {
+        var fixture = Fixture()
+        let invalid = carryOut(try planned(String(repeating: "x\n", count: 2000)), &fixture)
+        #expect(invalid.status == 422 && invalid.json["errors"]?.elements?.count == 10)
+        #expect(carryOut(try planned(String(repeating: "\n", count: 2000)), &fixture).code == "bad_request")
+    }
+
+    @Test func `list a bounded number of failed lines`() throws {
+        var fixture = Fixture()
+        let body = String(repeating: "{}\n", count: 100_005) + #"{"key":"a","value":"1"}"#
+        let lines = carryOut(try planned(body), &fixture).body.split(separator: 10)
+        #expect(lines.count == 100_002)
+        #expect(
+            String(decoding: try #require(lines.last), as: UTF8.self)
+                == #"{"lines":100006,"applied":1,"failed":100005,"unlisted":5,"revision":2}"#)
     }
 }

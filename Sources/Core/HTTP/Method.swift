@@ -35,3 +35,8 @@ public enum Method: UInt8, Sendable, Hashable, CaseIterable {
         }
     }
 }
+
+extension Method {
+    /// Whether the method promises not to change anything (RFC 9110, section 9.2.1).
+    public var isSafe: Bool { self == .get || self == .head || self == .options || self == .trace }
+}

@@ -82,6 +82,8 @@ public struct HTTPServer: ~Copyable {
     var due: [(slot: UInt32, tick: Int64)] = []
     /// The bytes of all bodies that are still arriving.
     var bodyBytes = 0
+    /// The slots whose arriving bodies have grown large since ``takeLargeBodies()``.
+    var largeBodies: Set<Int> = []
     /// The bytes in the output buffers of all connections.
     public internal(set) var bufferedOutput = 0
     /// By their numbers.

@@ -74,8 +74,9 @@ extension HTTPServer {
 
     /// Counts what has come of a body. Where all bodies together are more than there is room for, the ones
     /// that grow are refused, down to the last one.
-    private mutating func countBody(of index: Int) {
+    mutating func countBody(of index: Int) {
         let count = table[index].arrivingBytes
+        if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
         bodyBytes += count - table[index].bodyBytes
         table[index].bodyBytes = count
         guard bodyBytes > limits.bodies, count > Self.smallBody, count < bodyBytes,

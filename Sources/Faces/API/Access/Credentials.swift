@@ -2,6 +2,7 @@
 
 package import HTTP
 import JSON
+package import Primitives
 package import Store
 
 /// What a request says of who sends it.
@@ -37,9 +38,14 @@ package enum TokenText {
 extension NativeAPI {
     /// Who a request says that it is from.
     package func credentials(of request: HTTP.Request, on route: RoutePlace) -> Credentials {
-        guard let field = request.field("authorization") else {
-            return route.entry.name == Self.login ? credentials(inLogin: request) : .none
-        }
+        let found = credentials(inHeadOf: request)
+        if case .none = found, route.entry.name == Self.login { return credentials(inLogin: request) }
+        return found
+    }
+
+    /// The credentials in `Authorization`.
+    package func credentials(inHeadOf request: HTTP.Request) -> Credentials {
+        guard let field = request.field("authorization") else { return .none }
         guard let space = field.firstIndex(of: UInt8(ascii: " ")) else { return .unreadable }
         let rest = field[space...].drop { $0 == UInt8(ascii: " ") }
         switch String(decoding: field[..<space], as: UTF8.self).lowercased() {
@@ -60,8 +66,31 @@ extension NativeAPI {
     /// The name of the route whose body may hold a password.
     static let login = "login"
 
+    /// The largest body that is parsed for a client that is not authenticated.
+    private static let maxAnonymousBody = 16 << 10
+
+    /// Rejects a large body on the routes that have to parse it before the client is known.
+    func limitAnonymousBody(of request: HTTP.Request, on entry: RouteEntry) throws(Problem) {
+        guard request.body.count > Self.maxAnonymousBody, entry.demand == .nothing || entry.name == Self.login
+        else { return }
+        throw Problem(
+            .contentTooLarge, "the body of \(entry.pattern) has up to \(Self.maxAnonymousBody) bytes")
+    }
+
+    /// Whether the route serves this method without credentials. Load balancers check `HEAD /leader`, which
+    /// has no body and shows less than `/health`.
+    package static func isPublic(_ method: HTTP.Method, _ route: RoutePlace) -> Bool {
+        route.entry.demand == .nothing || method == .head && route == RouteID.leader.place
+    }
+
+    /// How long the client is prepared to wait, read without the request's body.
+    package func timeout(of request: HTTP.Request, on route: RoutePlace) -> Instant.Span {
+        (try? timeout(Parameters(request.query, of: route.entry))) ?? settings.limits.timeout
+    }
+
     private func credentials(inLogin request: HTTP.Request) -> Credentials {
-        guard !request.body.isEmpty, let json = try? JSONValue(parsing: request.body),
+        guard 1...Self.maxAnonymousBody ~= request.body.count,
+            let json = try? JSONValue(parsing: request.body),
             let user = json["user"]?.string, let password = json["password"]?.string
         else { return .none }
         return .password(user: user, Sealed(Array(password.utf8)))
@@ -71,6 +100,7 @@ extension NativeAPI {
     package func traits(of request: HTTP.Request) -> RequestTraits {
         var traits = RequestTraits()
         traits.read(from: request)
+        traits.readDestination(of: request)
         // Whether the host is a right one was looked at before.
         try? hosts.check(request, traits: &traits)
         return traits

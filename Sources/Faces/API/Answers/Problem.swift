@@ -156,9 +156,11 @@ extension NativeAPI {
         if let seconds = problem.retryAfter { response.setField("Retry-After", max(1, seconds)) }
         if let allow = problem.allow { response.setField("Allow", allow) }
         if entry.code == .unauthenticated {
-            let isByScript = traits.flags.contains(.isByScript)
-            response.addField(
-                "WWW-Authenticate", isByScript ? "Bearer" : "Bearer, Basic realm=\"parley\"" as StaticString)
+            // One header for each challenge: browsers and Java's HttpClient read only the first of a line.
+            response.addField("WWW-Authenticate", "Bearer realm=\"parley\"" as StaticString)
+            if !traits.flags.contains(.isByScript) {
+                response.addField("WWW-Authenticate", "Basic realm=\"parley\"" as StaticString)
+            }
         }
         if entry.code == .unsupportedMediaType {
             response.addField("Accept-Encoding", "identity" as StaticString)

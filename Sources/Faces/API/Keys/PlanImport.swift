@@ -10,31 +10,39 @@ extension NativeAPI {
         enum Mode: String { case upsert, create }
         let mode = try asked.parameters.choice(.mode, of: Mode.self, words: "upsert or create")
         var reader = ImportReader(
-            limits: settings.limits, createOnly: mode == .create, fences: try fences(asked))
-        reader.read(asked.request.body)
-        if reader.batches.isEmpty {
-            guard let first = reader.badLines.first else {
-                throw Problem(.badRequest, "the body has no lines; each is an object with key and value")
-            }
-            let errors = reader.badLines.prefix(10).map { bad in
-                Problem.FieldError(field: "line \(bad.line)", message: bad.detail)
-            }
-            throw Problem(.invalid, "no line can be imported; line \(first.line): \(first.detail)")
-                .with("errors", .errors(errors))
-        }
+            asked.request.body, limits: settings.limits, createOnly: mode == .create,
+            fences: try fences(asked))
+        reader.readSome()
+        if reader.isAtEnd, reader.batches.isEmpty { throw reader.nothingToImport }
         return .importLines(
             ImportPlan(
-                batches: reader.batches, timeout: try timeout(asked.parameters),
-                routing: try routing(asked.parameters), traits: asked.traits, target: asked.target,
-                badLines: reader.badLines, once: try onceKey(asked)))
+                timeout: try timeout(asked.parameters), routing: try routing(asked.parameters),
+                traits: asked.traits, target: asked.target, once: try onceKey(asked), reader: reader))
     }
 }
 
 /// Collects lines into commands of bounded size. A key comes at most once in a command, so that every line
 /// has an outcome of its own.
-private struct ImportReader {
+struct ImportReader: Sendable {
+    /// A line that was not understood, and why.
+    struct BadLine: Sendable {
+        let line: Int
+        let code: ProblemCode
+        let detail: String
+    }
+
+    /// One step reads at most so many lines, and stops after the line that reaches so many bytes.
+    private static let linesPerStep = 512, bytesPerStep = 256 << 10
+
+    /// Complete commands and bad lines that were not taken yet, in the order of the body.
     private(set) var batches: [ImportPlan.Batch] = []
-    private(set) var badLines: [ImportPlan.BadLine] = []
+    private(set) var badLines: ArraySlice<BadLine> = []
+    /// Bad lines beyond ``ImportReport/maxListedFailures``, which are only counted.
+    private(set) var droppedBadLines = 0
+    private var keptBadLines = 0
+    private let body: [UInt8]
+    private var offset = 0
+    private var lineNumber = 0
     private let limits: NativeAPI.Limits
     private let createOnly: Bool
     private let fences: [Fence]
@@ -43,29 +51,59 @@ private struct ImportReader {
     private var keys: Set<[UInt8]> = []
     private var bytes = 0
 
-    init(limits: NativeAPI.Limits, createOnly: Bool, fences: [Fence]) {
+    init(_ body: [UInt8], limits: NativeAPI.Limits, createOnly: Bool, fences: [Fence]) {
+        self.body = body
         self.limits = limits
         self.createOnly = createOnly
         self.fences = fences
     }
 
-    mutating func read(_ body: [UInt8]) {
-        var number = 0
-        var start = 0
-        while start < body.count {
-            let end = body[start...].firstIndex(of: UInt8(ascii: "\n")) ?? body.count
-            number += 1
-            let line = body[start..<end]
-            start = end + 1
+    var isAtEnd: Bool { offset >= body.count }
+
+    /// The problem of a body without a valid line.
+    var nothingToImport: Problem {
+        guard let first = badLines.first else {
+            return Problem(.badRequest, "the body has no lines; each is an object with key and value")
+        }
+        let errors = badLines.prefix(10).map {
+            Problem.FieldError(field: "line \($0.line)", message: $0.detail)
+        }
+        return Problem(.invalid, "no line can be imported; line \(first.line): \(first.detail)")
+            .with("errors", .errors(errors))
+    }
+
+    /// Parses the next few lines.
+    mutating func readSome() {
+        let (lastLine, lastOffset) = (lineNumber + Self.linesPerStep, offset + Self.bytesPerStep)
+        while !isAtEnd, lineNumber < lastLine, offset < lastOffset {
+            let end = body[offset...].firstIndex(of: UInt8(ascii: "\n")) ?? body.count
+            lineNumber += 1
+            let line = body[offset..<end]
+            offset = end + 1
             if line.allSatisfy({ $0 == 32 || $0 == 9 || $0 == 13 }) { continue }
             switch put(line) {
-            case .success((let put, let lease?)): add(put, under: lease, line: number)
-            case .success((let put, nil)): add(put, line: number)
+            case .success((let put, let lease?)): add(put, under: lease, line: lineNumber)
+            case .success((let put, nil)): add(put, line: lineNumber)
+            case .failure where keptBadLines == ImportReport.maxListedFailures: droppedBadLines += 1
             case .failure(let problem):
-                badLines.append(.init(line: number, code: problem.code, detail: problem.detail))
+                keptBadLines += 1
+                badLines.append(BadLine(line: lineNumber, code: problem.code, detail: problem.detail))
             }
         }
-        finishBatch()
+        if isAtEnd { finishBatch() }
+    }
+
+    mutating func takeBatch() -> ImportPlan.Batch { batches.removeFirst() }
+
+    mutating func takeBadLines(before line: Int, max: Int = .max) -> [BadLine] {
+        let taken = Array(badLines.prefix(max).prefix { $0.line < line })
+        badLines.removeFirst(taken.count)
+        return taken
+    }
+
+    /// Takes some of the bad lines that precede the command being collected.
+    mutating func takeReportableBadLines() -> [BadLine] {
+        takeBadLines(before: lines.first ?? .max, max: Self.linesPerStep)
     }
 
     /// A key under a lease is a command of its own.
@@ -105,6 +143,10 @@ private struct ImportReader {
     }
 
     private func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, LeaseChoice?), Problem> {
+        // Longer than the longest key and value with every byte escaped: not worth parsing.
+        guard line.count <= 6 * (limits.keyBytes + limits.valueBytes) + 4096 else {
+            return .failure(Problem(.contentTooLarge, "a value has up to \(limits.valueBytes) bytes"))
+        }
         do {
             var fields = LineFields()
             try fields.read(line)

@@ -6,36 +6,20 @@ import Primitives
 import Store
 
 extension NativeAPI {
-    /// The answer to an import. There is one outcome for each batch, in order; missing ones count as never
-    /// sent.
+    /// The response to an import that has finished.
     ///
-    /// If no batch reached the store, or the first was refused there, the answer is the problem of the first.
-    /// Otherwise the status is 200 and each line tells its own revision or error.
-    public func render(
-        import plan: ImportPlan, outcomes: [BatchOutcome], context: AnswerContext
-    ) -> HTTP.Response {
-        let reached = outcomes.contains { if case .outcome = $0 { true } else { false } }
-        if !reached {
-            var code = ProblemCode.overloaded
-            for case .failed(let failure) in outcomes.prefix(1) { code = failure }
-            return problem(code, traits: plan.traits, context: context)
-        }
-        if case .outcome(.refused(let refusal)) = outcomes.first, !refusal.isOfOneKey {
+    /// If no command reached the store, or the first was refused there, it is the problem of the first.
+    /// Otherwise the status is 200 and each line has its own revision or error.
+    public func render(import plan: ImportPlan, context: AnswerContext) -> HTTP.Response {
+        if let code = plan.failure { return problem(code, traits: plan.traits, context: context) }
+        if case .outcome(.refused(let refusal)) = plan.rejection {
             return problem(Self.importProblem(refusal), traits: plan.traits, context: context)
         }
-        var report = ImportReport(outcomes: outcomes)
-        report.read(plan)
-        var json = JSONWriter(capacity: 64 * report.results.count + 128)
-        for (line, result) in report.results { write(line, result, to: &json) }
-        json.beginObject()
-        json.field("lines", report.results.count)
-        json.field("applied", report.applied)
-        json.field("failed", report.results.count - report.applied)
-        json.field("revision", report.revision.rawValue)
-        json.endObject()
-        json.lineEnd()
-        var response = HTTP.Response(
-            status: 200, contentType: "application/x-ndjson", body: json.take())
+        guard plan.committed > 0 else {
+            return problem(plan.reader.nothingToImport, traits: plan.traits, context: context)
+        }
+        let report = plan.report
+        var response = HTTP.Response(status: 200, contentType: "application/x-ndjson", body: report.body)
         response.addField("Cache-Control", "no-store" as StaticString)
         addContext(
             to: &response, revision: max(report.revision, context.revision), traits: plan.traits,
@@ -56,8 +40,54 @@ extension NativeAPI {
         default: Problem(.internal, "the store refused the command; nothing was changed")
         }
     }
+}
 
-    private func write(_ line: Int, _ result: ImportReport.Result, to json: inout JSONWriter) {
+/// The body of the response to an import, written as the results arrive in the order of the lines.
+struct ImportReport: Sendable {
+    /// Further failed lines are only counted: an error can be a hundred times as long as its line.
+    static let maxListedFailures = 100_000
+
+    private enum Result {
+        case applied(Revision)
+        case failed(ProblemCode, String)
+    }
+
+    private(set) var body: [UInt8] = []
+    private(set) var revision = Revision.zero
+    private var applied = 0
+    private var failed = 0
+
+    mutating func add(_ badLines: [ImportReader.BadLine]) {
+        for bad in badLines { write(bad.line, .failed(bad.code, bad.detail)) }
+    }
+
+    /// Adds the result of the put at `place` in a command.
+    mutating func add(line: Int, place: Int, of outcome: BatchOutcome) {
+        write(line, result(place, of: outcome))
+    }
+
+    /// Adds the last line. `unlisted` counts failed lines that were never added.
+    mutating func finish(unlisted: Int) {
+        let listed = min(failed, Self.maxListedFailures)
+        failed += unlisted
+        var json = JSONWriter()
+        json.beginObject()
+        json.field("lines", applied + failed)
+        json.field("applied", applied)
+        json.field("failed", failed)
+        if failed > listed { json.field("unlisted", failed - listed) }
+        json.field("revision", revision.rawValue)
+        json.endObject()
+        json.lineEnd()
+        body += json.take()
+    }
+
+    private mutating func write(_ line: Int, _ result: Result) {
+        if case .failed = result {
+            failed += 1
+            guard failed <= Self.maxListedFailures else { return }
+        }
+        var json = JSONWriter(capacity: 64)
         json.beginObject()
         json.field("line", line)
         switch result {
@@ -69,40 +99,7 @@ extension NativeAPI {
         }
         json.endObject()
         json.lineEnd()
-    }
-}
-
-extension Refusal {
-    /// Whether it says nothing of other lines than the one of the command.
-    fileprivate var isOfOneKey: Bool {
-        switch self {
-        case .preconditionFailed, .coordination: true
-        default: false
-        }
-    }
-}
-
-/// The results of all lines, in the order of the body.
-private struct ImportReport {
-    enum Result {
-        case applied(Revision)
-        case failed(ProblemCode, String)
-    }
-
-    let outcomes: [BatchOutcome]
-    private(set) var results: [(line: Int, result: Result)] = []
-    private(set) var applied = 0
-    private(set) var revision = Revision.zero
-
-    init(outcomes: [BatchOutcome]) { self.outcomes = outcomes }
-
-    mutating func read(_ plan: ImportPlan) {
-        for (place, batch) in plan.batches.enumerated() {
-            let outcome = place < outcomes.count ? outcomes[place] : .failed(.overloaded)
-            for (put, line) in batch.lines.enumerated() { results.append((line, result(put, of: outcome))) }
-        }
-        for bad in plan.badLines { results.append((bad.line, .failed(bad.code, bad.detail))) }
-        results.sort { $0.line < $1.line }
+        body += json.take()
     }
 
     private mutating func result(_ put: Int, of outcome: BatchOutcome) -> Result {

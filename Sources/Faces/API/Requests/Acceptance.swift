@@ -31,17 +31,46 @@ struct HostRules: Sendable {
                 throw Problem(.misdirectedHost, "this node does not answer for \(readable(host.utf8))")
             }
         }
-        guard let origin = request.field("origin") else { return }
-        let text = String(decoding: origin, as: UTF8.self)
-        let isListed = corsOrigins.contains(text.lowercased()) || corsOrigins.contains("*")
-        if isListed { traits.allowedOrigin = text }
-        switch request.method {
-        case .get, .head, .options, .trace, .connect: return
-        case .put, .post, .delete, .patch:
-            guard isListed || isSame(text, as: request.authority) else {
-                throw Problem(.originDenied, "pages of \(readable(origin)) may not change anything here")
-            }
+        if let origin = request.field("origin") {
+            let text = String(decoding: origin, as: UTF8.self)
+            if isListed(text) { traits.allowedOrigin = text }
         }
+        if !request.method.isSafe { try rejectCrossSite(request) }
+    }
+
+    /// Rejects a request that a page of another site has sent, unless `--cors-origin` allows that site.
+    func rejectCrossSite(_ request: HTTP.Request) throws(Problem) {
+        if let origin = request.field("origin") { return try check(origin: origin, of: request) }
+        // Images, frames and links send no Origin.
+        let site = request.field("sec-fetch-site")
+        guard site != nil || request.method.isSafe && Self.isFromBrowser(request) else { return }
+        if let site, site.elementsEqual("same-origin".utf8) || site.elementsEqual("none".utf8) { return }
+        // Over plain HTTP browsers send no Sec-Fetch-Site either, and a page can suppress its Referer.
+        if let referer = request.field("referer") {
+            let parts = referer.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            let origin = referer[..<(parts.count > 2 ? parts[2].endIndex : referer.endIndex)]
+            return try check(origin: origin, of: request)
+        }
+        guard corsOrigins.contains("*") else {
+            throw Problem(.originDenied, "pages of other or unknown sites may not change anything here")
+        }
+    }
+
+    private func check(origin: ArraySlice<UInt8>, of request: HTTP.Request) throws(Problem) {
+        let text = String(decoding: origin, as: UTF8.self)
+        guard isListed(text) || isSame(text, as: request.authority) else {
+            throw Problem(.originDenied, "pages of \(readable(origin)) may not change anything here")
+        }
+    }
+
+    private func isListed(_ origin: String) -> Bool {
+        corsOrigins.contains(origin.lowercased()) || corsOrigins.contains("*")
+    }
+
+    /// PowerShell calls itself Mozilla too, but sends no `Accept-Language`.
+    private static func isFromBrowser(_ request: HTTP.Request) -> Bool {
+        request.field("user-agent")?.starts(with: "Mozilla/".utf8) == true
+            && request.field("accept-language") != nil
     }
 
     private func isSame(_ origin: String, as authority: ArraySlice<UInt8>) -> Bool {
@@ -78,6 +107,11 @@ extension RequestTraits {
         }
         if accepted.names("text/plain", before: "application/json") { flags.insert(.wantsText) }
         if accepted.names("application/x-ndjson", before: "application/json") { flags.insert(.lines) }
+        readDestination(of: request)
+    }
+
+    /// Notes whether a page's script has sent the request.
+    mutating func readDestination(of request: HTTP.Request) {
         if request.field("sec-fetch-dest")?.elementsEqual("empty".utf8) == true { flags.insert(.isByScript) }
     }
 }

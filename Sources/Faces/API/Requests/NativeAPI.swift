@@ -115,18 +115,25 @@ public struct NativeAPI: Sendable {
     public func plan(for request: HTTP.Request) -> Plan { planAndRoute(for: request).plan }
 
     /// As ``plan(for:)``, with the route for the metrics; nil if the request leads nowhere.
-    public func planAndRoute(for request: HTTP.Request) -> (plan: Plan, route: RoutePlace?) {
+    ///
+    /// With `defersBody`, a request whose body would have to be parsed gets ``Plan/deferred(_:)``.
+    public func planAndRoute(
+        for request: HTTP.Request, defersBody: Bool = false
+    ) -> (plan: Plan, route: RoutePlace?) {
         var traits = RequestTraits()
         var route: RoutePlace?
         do {
-            return (try plan(for: request, traits: &traits, route: &route), route)
+            let plan = try plan(for: request, defersBody: defersBody, traits: &traits, route: &route)
+            // Requests with other methods were checked before their bodies were parsed.
+            if request.method.isSafe, plan.hasSideEffects { try hosts.rejectCrossSite(request) }
+            return (plan, route)
         } catch {
             return (.answer(early(error, traits: traits)), route)
         }
     }
 
     private func plan(
-        for request: HTTP.Request, traits: inout RequestTraits, route: inout RoutePlace?
+        for request: HTTP.Request, defersBody: Bool, traits: inout RequestTraits, route: inout RoutePlace?
     ) throws(Problem) -> Plan {
         traits.read(from: request)
         try hosts.check(request, traits: &traits)
@@ -140,6 +147,10 @@ public struct NativeAPI: Sendable {
         switch rules.router.match(request.method, request.path) {
         case .found(let match, let captures):
             route = match.handler
+            if !request.body.isEmpty, !request.method.isSafe {
+                try limitAnonymousBody(of: request, on: match.handler.entry)
+                if defersBody { return .deferred(match.handler) }
+            }
             let hasCapture = match.handler.entry.hasCapture
             return try plan(
                 match.handler, capture: hasCapture ? captures.first : [],

@@ -40,6 +40,8 @@ public enum Plan: Sendable {
     case fault(FaultPlan)
     /// Make something secret, then have a write committed and applied.
     case secret(SecretPlan)
+    /// The body is not parsed yet: authenticate the client, then plan again.
+    case deferred(RoutePlace)
 }
 
 /// How the client wants its answer worded, and where the request came from.
@@ -164,46 +166,6 @@ public struct WritePlan: Sendable {
             return .compact(Revision(revision.rawValue > older ? revision.rawValue - older : 0))
         }
     }
-}
-
-/// An import of many keys: commands to be committed in the order given.
-public struct ImportPlan: Sendable {
-    /// Some lines that are applied together, as one command.
-    public struct Batch: Sendable {
-        /// The operation to commit.
-        public let operation: Store.Operation
-        /// The number of each line in the body, from 1, in the order of the operation's puts.
-        public let lines: [Int]
-    }
-
-    /// A line that was not understood, and why.
-    struct BadLine: Sendable {
-        let line: Int
-        let code: ProblemCode
-        let detail: String
-    }
-
-    /// The commands.
-    public let batches: [Batch]
-    /// How long the client waits for all outcomes together.
-    public let timeout: Instant.Span
-    /// What to do if another node leads.
-    public let routing: Routing
-    /// The wording of the answer.
-    public let traits: RequestTraits
-    /// The request's path and query, for the location of a redirect.
-    public let target: [UInt8]
-    let badLines: [BadLine]
-    /// By what the request is recognised if it comes again: the commands have parts of it.
-    public let once: OnceKey?
-}
-
-/// How one command of an import ended.
-public enum BatchOutcome: Sendable {
-    /// It was applied (or refused) by the store.
-    case outcome(Store.Outcome)
-    /// It did not get there, or nobody knows.
-    case failed(ProblemCode)
 }
 
 /// How fresh an answer must be.

@@ -4,17 +4,14 @@ import HTTPServer
 import Primitives
 import Secrets
 import Store
-import WatchForms
 
 /// Who sent the request under way on a connection, and what it needs for as long as it goes on.
 struct Caller {
     /// He and his rights, as they were when he came.
     let known: KnownPrincipal
     var needs: [Need]
-    /// How a stream tells things.
-    let format: WatchFormat
-    /// The keys of which a stream tells.
-    var sight: Sight?
+    /// The keys that a watch or a long list was limited to, and by which permission.
+    var sight: (keys: Sight, right: Right)?
 
     var who: Principal { known.who }
 }
@@ -44,15 +41,8 @@ final class Callers {
     /// When the first token ends by which one of them was recognised.
     var nextEnd = Instant.never
     var passwords = KnownPasswords()
-
-    /// Whether there ever was anybody.
-    var isInUse: Bool { !bySlot.isEmpty }
-
-    var all: [(connection: ConnectionID, caller: Caller)] {
-        bySlot.enumerated().compactMap { slot, entry in
-            entry.map { (ConnectionID(slot: UInt32(slot), generation: $0.generation), $0.caller) }
-        }
-    }
+    /// Whether the node's copy of users and permissions can be relied on.
+    var readiness = AuthReadiness()
 
     subscript(connection: ConnectionID) -> Caller? {
         get { has(connection) ? bySlot[Int(connection.slot)]?.caller : nil }

@@ -22,7 +22,7 @@ struct Asking {
 extension NodeLoop {
     /// The name in the certificate that a client has shown, which stands for the user who is called so. A
     /// node is no user, though one may be called like it.
-    private func certifiedName(of connection: ConnectionID) -> String? {
+    func certifiedName(of connection: ConnectionID) -> String? {
         guard let certificate = server.visitor(of: connection).certificate, !certificate.isNode else {
             return nil
         }
@@ -91,7 +91,7 @@ extension NodeLoop {
         if let refusal = known.judge.refusal(of: needs) {
             return refuse(asking, NativeAPI.problem(refusal), on: connection, isSure: isSure)
         }
-        admit(known, needs, asking.request, on: connection)
+        admit(known, needs, on: connection)
         if who.token != nil, let field = asking.request.field("authorization") {
             callers.remember(field, of: known, on: connection)
         }
@@ -108,19 +108,31 @@ extension NodeLoop {
             let needs = needs(of: request, plan, route), known.judge.refusal(of: needs) == nil
         else { return false }
         underWay.note(known.who, on: connection)
-        admit(known, needs, request, on: connection)
+        admit(known, needs, on: connection)
         return true
     }
 
-    private func needs(of request: Request, _ plan: Plan, _ route: RoutePlace) -> [Need]? {
-        api.needs(of: request, plan, on: route) { node.replica.keyspace.task($0)?.kind }
+    /// Parses the body of a request whose client was admitted, and checks what only the body names.
+    func parseBody(of request: Request, _ route: RoutePlace, on connection: ConnectionID) {
+        let plan = api.plan(for: request)
+        underWay[connection]?.asked = AuditedRequest.of(request, plan, on: route)
+        if rejectsOutOfService(plan, on: connection) { return }
+        if let caller = callers[connection], let needs = needs(of: request, plan, route),
+            needs != caller.needs
+        {
+            let asking = Asking(request: request, plan: plan, route: route)
+            guard admits(caller.who, needs, asking, on: connection, isSure: false) else { return }
+        }
+        carryOut(plan, of: request, on: connection)
     }
 
-    private func admit(
-        _ known: KnownPrincipal, _ needs: [Need], _ request: Request, on connection: ConnectionID
-    ) {
-        callers[connection] = Caller(
-            known: known, needs: needs, format: api.wantsEvents(request) ? .events : .lines)
+    func needs(of request: Request, _ plan: Plan, _ route: RoutePlace) -> [Need]? {
+        if request.method == .head, NativeAPI.isPublic(.head, route) { return nil }
+        return api.needs(of: request, plan, on: route) { node.replica.keyspace.task($0)?.kind }
+    }
+
+    func admit(_ known: KnownPrincipal, _ needs: [Need], on connection: ConnectionID) {
+        callers[connection] = Caller(known: known, needs: needs)
         noteEnd(of: known)
     }
 
@@ -129,14 +141,14 @@ extension NodeLoop {
     }
 
     /// Why somebody may not have what he asked for any more; nil if he may.
-    private func refusal(of caller: Caller) -> AccessRefusal? {
+    func refusal(of caller: Caller) -> AccessRefusal? {
         let now = KnownPrincipal(caller.who, in: node.replica.keyspace.access, at: timeOfRights)
         guard now.passwordNumber == caller.known.passwordNumber else { return .unknownPrincipal }
         return now.judge.refusal(of: caller.needs)
     }
 
     /// The log's time may be behind that of the node.
-    private var timeOfRights: WallTime { max(node.replica.keyspace.lastTime, wall) }
+    var timeOfRights: WallTime { max(node.replica.keyspace.lastTime, wall) }
 
     /// Somebody with his rights of this moment.
     func judge(_ who: Principal) -> Judge { node.replica.keyspace.access.judge(who, at: timeOfRights) }
@@ -165,8 +177,10 @@ extension NodeLoop {
     }
 
     /// The node knows now what there was when the request came; or it can't, and goes by what it has.
-    func askAgain(_ asking: Asking, on connection: ConnectionID) {
-        guard server.isWaiting(connection), admits(asking, on: connection, isSure: true),
+    func askAgain(_ asking: Asking, on connection: ConnectionID, failure: ProblemCode = .noLeader) {
+        guard server.isWaiting(connection),
+            knowsAuthState || passesUnconfirmed(asking, on: connection, after: failure),
+            !node.replica.keyspace.access.isFounded || admits(asking, on: connection, isSure: true),
             isWithinLimits(asking.request, on: asking.route, connection)
         else { return }
         carryOut(asking.plan, of: asking.request, on: connection)
@@ -305,63 +319,31 @@ extension NodeLoop {
 
     /// Leaves out of a stream what its reader may not see.
     func limit(_ request: inout WatchRequest, on connection: ConnectionID) {
-        guard let caller = callers[connection] else { return }
+        guard let caller = callers[connection] else {
+            let needs = request.filter.parts.map { Need(.watch, .kv, .all($0.range)) }
+            underWay.last(on: connection)?.unfilteredNeeds = needs
+            return
+        }
         let sight = node.replica.keyspace.sight(of: caller.who, with: .watch)
-        callers[connection]?.sight = sight
+        callers[connection]?.sight = (sight, .watch)
         guard sight != .everything else { return }
         for place in request.filter.parts.indices { request.filter.parts[place].sight = sight }
     }
 
-    private func noteEnd(of known: KnownPrincipal) {
+    /// Records which keys a read may show whose response outlasts this turn.
+    func noteKeys(of plan: ReadPlan, on connection: ConnectionID) {
+        guard let caller = callers[connection] else {
+            var range = KeyRange.all
+            if case .range(let query) = plan.target { range = query.range }
+            underWay.last(on: connection)?.unfilteredNeeds = [Need(.read, .kv, .all(range))]
+            return
+        }
+        callers[connection]?.sight = (node.replica.keyspace.sight(of: caller.who, with: .read), .read)
+    }
+
+    func noteEnd(of known: KnownPrincipal) {
         guard let end = known.end else { return }
         let left = min(max(0, end.milliseconds - wall.milliseconds), 86_400_000)
         callers.nextEnd = min(callers.nextEnd, now + .milliseconds(Int(left)))
-    }
-
-    /// Ends what somebody waits for, holds or is told who may not have it any more.
-    func progressCallers() {
-        let version = node.replica.keyspace.access.version
-        guard callers.version != version || callers.nextEnd <= now else { return }
-        (callers.version, callers.nextEnd) = (version, .never)
-        let isEnabled = node.replica.keyspace.access.isEnabled
-        for (connection, caller) in callers.all {
-            guard server.isWaiting(connection) else {
-                callers[connection] = nil
-                continue
-            }
-            guard isEnabled else { continue }
-            var refusal = refusal(of: caller)
-            if refusal == nil, let sight = caller.sight,
-                node.replica.keyspace.sight(of: caller.who, with: .watch) != sight
-            {
-                refusal = .denied(user: caller.who.user, .watch, .kv, name: [])
-            }
-            if let refusal { cutOff(connection, caller, refusal) } else { noteEnd(of: caller.known) }
-        }
-    }
-
-    private func cutOff(_ connection: ConnectionID, _ caller: Caller, _ refusal: AccessRefusal) {
-        let problem = NativeAPI.problem(refusal)
-        let line = api.lastLine(problem, caller.format, context: context())
-        if let waiter = waiters.remove(connection) {
-            giveUp(waiter)
-            server.watch(connection, false)
-            return answer(connection, api.problem(problem, context: context()))
-        }
-        noteCut(of: connection, problem.code)
-        if let hold = holds[connection] {
-            endHold(of: connection, problem.code, problem.detail)
-            if let end = hold.atEnd { carryOutUnattended(end) }
-        } else if watches.format(of: connection.number) != nil {
-            watches.remove(connection.number)
-            server.endStream(connection, line, at: now, into: &inbound)
-        } else if streams.has(connection) {
-            streams.remove(connection)
-            server.endStream(connection, line, at: now, into: &inbound)
-        } else if bodies[connection] != nil || downloads[connection] != nil {
-            // A part of a body can't be followed by a reason.
-            server.close(connection)
-            forget(connection)
-        }
     }
 }

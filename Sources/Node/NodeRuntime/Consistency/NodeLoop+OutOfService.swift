@@ -13,6 +13,8 @@ extension Plan {
     var isDiagnostic: Bool {
         switch self {
         case .answer, .transitions, .audit, .fault: true
+        // Checked again once the body is parsed.
+        case .deferred(let route): ["/faults", "/clock"].contains { route.entry.pattern.hasPrefix($0) }
         case .local(let plan):
             switch plan.view {
             case .doctor, .metrics, .probe, .health, .cluster, .members, .member, .leader, .raft, .raftLog,

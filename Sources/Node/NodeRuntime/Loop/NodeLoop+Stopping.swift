@@ -97,7 +97,7 @@ extension NodeLoop {
             case .messages(let connection, _, let traits): refuse(connection, .shuttingDown, traits)
             case .asking(let connection, _): refuse(connection, .shuttingDown, RequestTraits())
             case .secret(let connection, let plan): refuse(connection, .shuttingDown, plan.traits)
-            case .renewal, .unattended: break
+            case .renewal, .arriving, .unattended: break
             }
         }
     }

@@ -259,6 +259,7 @@ final class NodeLoop {
     func run() throws(StartError) {
         // What was due while the data was loaded is not late.
         runsSince = Clock.now()
+        assessAuthState()
         try restoreOutOfService()
         while true {
             turn()
@@ -321,6 +322,8 @@ final class NodeLoop {
         tellMembership()
         if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
         if gate.hasRefused { noteEarlyRefusals() }
+        if server.hasLargeBodies { screenLargeBodies() }
+        if requests.hasPausedImports { resumePausedImports() }
         takeInbound()
         hearBroadcasts()
         hearMessages()
@@ -368,6 +371,8 @@ final class NodeLoop {
         node.endTurn(at: now, wall: logTime, into: &effects)
         if node.memberChanges != followedMembers { followMembers() }
         if !departed.isEmpty { sayGoodbye() }
+        // Before any response is built from the new state.
+        if needsReauthorization { reauthorize() }
         for place in effects.indices { carryOut(effects[place]) }
         effects.removeAll(keepingCapacity: true)
         if let reason = node.outOfService {

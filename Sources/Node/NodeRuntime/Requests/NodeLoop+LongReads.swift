@@ -34,6 +34,7 @@ extension NodeLoop {
             return refuse(connection, .overloaded, plan.traits, detail: "too many long lists are being made")
         }
         longReadCount += 1
+        noteKeys(of: plan, on: connection)
     }
 
     /// A long answer is made.
@@ -42,6 +43,8 @@ extension NodeLoop {
         guard server.isWaiting(result.connection) else { return }
         if case .wait = result.answer {
             let plan = result.plan
+            // The next attempt is filtered by the permissions of its own time.
+            callers[result.connection]?.sight = nil
             return hold(result.connection, .change(plan), until: result.deadline, plan.traits)
         }
         take(result.answer, to: result.plan, on: result.connection)

@@ -25,7 +25,8 @@ extension NodeLoop {
             return answer(connection, refusal)
         }
         if request.path.starts(with: "/peer/".utf8) { return handlePeer(request, on: connection) }
-        let (plan, route) = api.planAndRoute(for: request)
+        let (hasUsers, isAuthKnown) = (node.replica.keyspace.access.isFounded, knowsAuthState)
+        let (plan, route) = api.planAndRoute(for: request, defersBody: hasUsers || !isAuthKnown)
         let asked = AuditedRequest.of(request, plan, on: route)
         underWay.begin(RequestUnderWay(asked: asked, visitor: visitor, began: now), on: connection)
         if let trace = api.trace(of: request) {
@@ -40,7 +41,15 @@ extension NodeLoop {
         // Before authentication, which depends on the state too.
         if rejectsOutOfService(plan, on: connection) { return }
         callers[connection] = nil
-        if node.replica.keyspace.access.isFounded {
+        if hasUsers || visitor.certificate != nil, !node.replica.keyspace.access.isEnabled {
+            underWay[connection]?.keepHead(of: request)
+        }
+        if !isAuthKnown, let route,
+            !passesUnconfirmed(Asking(request: request, plan: plan, route: route), on: connection)
+        {
+            return
+        }
+        if hasUsers {
             if let route, !admitsAgain(request, plan, route, on: connection),
                 !admits(Asking(request: request, plan: plan, route: route), on: connection)
             {
@@ -53,8 +62,10 @@ extension NodeLoop {
 
     /// Does what a request asks for, whose sender may have it.
     func carryOut(_ plan: Plan, of request: Request, on connection: ConnectionID) {
+        if case .deferred(let route) = plan { return parseBody(of: request, route, on: connection) }
         guard takesClock(of: request, on: connection) else { return }
         switch plan {
+        case .deferred: preconditionFailure("the body is not parsed")
         case .answer(var response):
             api.complete(&response, context: context())
             answer(connection, response)
@@ -101,7 +112,7 @@ extension NodeLoop {
     }
 
     /// Whether a request may go on here; else it was answered with a redirect or a refusal.
-    private func routes(
+    func routes(
         _ routing: Routing, _ target: [UInt8], _ traits: RequestTraits, on connection: ConnectionID
     ) -> Bool {
         if isRemoved {
@@ -153,38 +164,6 @@ extension NodeLoop {
         step(.write(write))
     }
 
-    private func importLines(_ plan: ImportPlan, on connection: ConnectionID) {
-        guard routes(plan.routing, plan.target, plan.traits, on: connection) else { return }
-        let importing = PendingRequest.Importing(
-            connection: connection, plan: plan, deadline: now + plan.timeout,
-            requestID: requestIDs.next(at: wall))
-        goOn(importing)
-    }
-
-    /// Commits the next command of an import, or answers it.
-    private func goOn(_ importing: PendingRequest.Importing) {
-        var isOver = importing.outcomes.count == importing.plan.batches.count
-        // A key that was used for something else, or was cancelled.
-        if importing.plan.once != nil, case .outcome(.refused) = importing.outcomes.last { isOver = true }
-        guard !isOver else {
-            if case .failed(let code) = importing.outcomes.first {
-                return refuse(
-                    importing.connection, code, importing.plan.traits, requestID: importing.requestID)
-            }
-            var context = context()
-            context.requestID = importing.requestID
-            return answer(
-                importing.connection,
-                api.render(import: importing.plan, outcomes: importing.outcomes, context: context))
-        }
-        let number = importing.outcomes.count
-        let batch = importing.plan.batches[number]
-        let token = requests.insert(.importing(importing))
-        submit(
-            batch.operation, token: token, id: requestIDs.next(at: wall), deadline: importing.deadline,
-            once: importing.plan.once?.part(number), on: importing.connection)
-    }
-
     func finishWrite(_ token: UInt64, _ id: RequestID, _ outcome: Outcome) {
         switch requests.remove(token) {
         case .write(let connection, let plan):
@@ -205,16 +184,14 @@ extension NodeLoop {
             endTry(plan, on: connection)
             let context = writeContext(plan, id)
             answer(connection, api.render(write: plan, outcome: outcome, context: context))
-        case .importing(var importing):
-            importing.outcomes.append(.outcome(outcome))
-            goOn(importing)
+        case .importing(let importing): advance(importing, after: .outcome(outcome))
         case .renewal(let connection, let start): finishRenewal(of: connection, since: start, outcome)
         case .taking(let taking):
             guard case .coordinated(.participant(.taken(let count))) = outcome else {
                 return finishTaking(taking, count: 0, .internal)
             }
             finishTaking(taking, count: count, nil)
-        case .read, .local, .message, .messages, .log, .asking, .secret, .unattended, nil: break
+        case .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended, nil: break
         }
     }
 
@@ -259,16 +236,12 @@ extension NodeLoop {
             refuse(
                 connection, code, plan.traits, detail: detail, requestID: id,
                 explanation: stages.map { .init(stages: $0) })
-        case .importing(var importing):
-            importing.outcomes.append(.failed(code))
-            // What follows was not tried: an import goes in order or not at all.
-            while importing.outcomes.count < importing.plan.batches.count {
-                importing.outcomes.append(.failed(.noLeader))
-            }
-            goOn(importing)
+        case .importing(let importing): advance(importing, after: .failed(code))
         case .taking(let taking): finishTaking(taking, count: 0, code)
         // It is tried again until what is held has run out.
-        case .renewal, .read, .local, .message, .messages, .log, .asking, .secret, .unattended, nil: break
+        case .renewal, .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended,
+            nil:
+            break
         }
     }
 }
@@ -322,7 +295,10 @@ extension NodeLoop {
         case .message(let connection, let plan): message(plan, on: connection, isCurrent: true)
         case .messages(let connection, let plans, let traits):
             messages(plans, traits, on: connection, isCurrent: true)
-        case .asking(let connection, let asking): askAgain(asking, on: connection)
+        case .asking(let connection, let asking):
+            callers.readiness.confirm()
+            askAgain(asking, on: connection)
+        case .arriving(let connection): rejectLargeBody(on: connection)
         case .write, .importing, .log, .renewal, .taking, .secret, .unattended, nil: break
         }
     }
@@ -344,7 +320,8 @@ extension NodeLoop {
         case .local(let connection, let plan): refuse(connection, code, plan.traits)
         case .message(let connection, let plan): refuse(connection, code, plan.traits)
         case .messages(let connection, _, let traits): refuse(connection, code, traits)
-        case .asking(let connection, let asking): askAgain(asking, on: connection)
+        case .asking(let connection, let asking): askAgain(asking, on: connection, failure: code)
+        case .arriving(let connection): rejectLargeBody(on: connection)
         case .write, .importing, .log, .renewal, .taking, .secret, .unattended, nil: break
         }
     }
@@ -384,7 +361,9 @@ extension NodeLoop {
             let detail = "too many large responses are waiting for their clients (--memory-limit)"
             refuse(connection, .overloaded, plan.traits, detail: detail)
         case .answer(let response): self.answer(connection, response)
-        case .stream(let head, let lines): stream(connection, head, .lines(lines))
+        case .stream(let head, let lines):
+            noteKeys(of: plan, on: connection)
+            stream(connection, head, .lines(lines))
         case .watch(let head, let request): beginWatch(connection, head, request, plan)
         case .seatWatch(let head, let watch):
             staleness.set(maxLag: plan.freshness.maxLag, on: connection)

@@ -9,7 +9,7 @@ enum PendingRequest {
     /// A write of one command.
     case write(ConnectionID, WritePlan)
     /// An import; its commands are committed one after the other.
-    indirect case importing(Importing)
+    case importing(Importing)
     /// A read that waits until it may be answered.
     case read(ConnectionID, ReadPlan, since: Instant)
     /// A question about the node that must be current.
@@ -28,6 +28,8 @@ enum PendingRequest {
     indirect case asking(ConnectionID, Asking)
     /// A write for which a password is being hashed.
     indirect case secret(ConnectionID, SecretPlan)
+    /// A large body is arriving from a client that may turn out to have no valid credentials.
+    case arriving(ConnectionID)
     /// A command that nobody waits for.
     case unattended
 
@@ -38,12 +40,32 @@ enum PendingRequest {
         var client: (connection: ConnectionID, plan: LocalPlan)?
     }
 
-    struct Importing {
-        var connection: ConnectionID
+    /// A class, so that the growing response is never copied.
+    final class Importing {
+        let connection: ConnectionID
         var plan: ImportPlan
-        var outcomes: [BatchOutcome] = []
         var deadline: Instant
-        var requestID: RequestID
+        let requestID: RequestID
+
+        init(connection: ConnectionID, plan: ImportPlan, deadline: Instant, requestID: RequestID) {
+            (self.connection, self.plan) = (connection, plan)
+            (self.deadline, self.requestID) = (deadline, requestID)
+        }
+    }
+
+    /// The client that waits for it, and whether its permissions are checked again before it has any effect:
+    /// those of a command are when it is applied.
+    fileprivate var client: (connection: ConnectionID, isCheckedLater: Bool)? {
+        switch self {
+        case .write(let connection, _), .asking(let connection, _), .secret(let connection, _):
+            (connection, true)
+        case .importing(let importing): (importing.connection, true)
+        case .taking(let taking): taking.client.map { ($0.connection, true) }
+        case .read(let connection, _, _), .local(let connection, _), .message(let connection, _),
+            .messages(let connection, _, _), .log(let connection, _):
+            (connection, false)
+        case .renewal, .arriving, .unattended: nil
+        }
     }
 }
 
@@ -51,6 +73,7 @@ enum PendingRequest {
 struct RequestTable {
     private var byToken: [UInt64: PendingRequest] = [:]
     private var lastToken: UInt64 = 0
+    private var pausedImports: [UInt64] = []
 
     var isEmpty: Bool { byToken.isEmpty }
     var count: Int { byToken.count }
@@ -62,6 +85,32 @@ struct RequestTable {
     }
 
     mutating func remove(_ token: UInt64) -> PendingRequest? { byToken.removeValue(forKey: token) }
+
+    var hasPausedImports: Bool { !pausedImports.isEmpty }
+
+    /// Keeps an import until the next turn.
+    mutating func pause(_ importing: PendingRequest.Importing) {
+        let token = insert(.importing(importing))
+        pausedImports.append(token)
+    }
+
+    mutating func takePausedImports() -> [PendingRequest.Importing] {
+        let tokens = pausedImports
+        pausedImports = []
+        return tokens.compactMap { if case .importing(let importing) = remove($0) { importing } else { nil } }
+    }
+
+    /// Drops the requests of clients that have lost their permission. Returns the connections whose requests
+    /// stay, because they will be checked anyway.
+    mutating func cancel(on connections: Set<ConnectionID>) -> Set<ConnectionID> {
+        var staying: Set<ConnectionID> = []
+        byToken = byToken.filter { _, request in
+            guard let client = request.client, connections.contains(client.connection) else { return true }
+            if client.isCheckedLater { staying.insert(client.connection) }
+            return client.isCheckedLater
+        }
+        return staying
+    }
 
     /// Takes out all requests, oldest first; the replica's answers to them will find nobody.
     mutating func removeAll() -> [PendingRequest] {

@@ -1,12 +1,13 @@
 // What is known of the requests that clients wait for, for the metrics and the record of who asked for what.
 import API
+import HTTP
 import HTTPServer
 import Primitives
 import Store
 
 /// A request that was understood and has no answer yet.
 final class RequestUnderWay {
-    let asked: AuditedRequest
+    var asked: AuditedRequest
     let visitor: Visitor
     let began: Instant
     /// Who sent it, or says so, if that is known.
@@ -16,9 +17,18 @@ final class RequestUnderWay {
     /// Whether its answer has begun, or its client is gone.
     fileprivate(set) var hasEnded = false
     fileprivate var generation: UInt32 = 0
+    /// The request without its body, while authentication is off: its credentials count once it is enabled.
+    private(set) var head: Request?
+    /// The further permissions that the response needs then, because it was begun without a filter.
+    var unfilteredNeeds: [Need] = []
 
     init(asked: AuditedRequest, visitor: Visitor, began: Instant) {
         (self.asked, self.visitor, self.began) = (asked, visitor, began)
+    }
+
+    func keepHead(of request: Request) {
+        head = request
+        head?.body = []
     }
 }
 

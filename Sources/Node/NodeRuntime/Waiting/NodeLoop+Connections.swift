@@ -11,7 +11,7 @@ import Watches
 extension NodeLoop {
     /// When one of them must be seen to.
     var connectionDeadline: Instant {
-        if hasReadyBody || hasReadyDownload { return .zero }
+        if hasReadyBody || hasReadyDownload || requests.hasPausedImports { return .zero }
         // In their place: to ask this object for them copies them.
         func deadline(of watches: inout WatchTable) -> Instant { watches.deadline }
         // Watches rest while history is behind, and the replica has a deadline for that.
@@ -21,7 +21,7 @@ extension NodeLoop {
 
     /// Gives all of them what they are due.
     func progressConnections() {
-        if callers.isInUse { progressCallers() }
+        if needsReauthorization { progressCallers() }
         if !readsOfThePast.isEmpty { progressReadsOfThePast() }
         settleWaiters()
         progressBodies()

@@ -117,6 +117,9 @@ final class Streams {
     /// Whether there is a stream on this connection.
     func has(_ connection: ConnectionID) -> Bool { streams[connection] != nil }
 
+    /// The format of the stream on this connection, if there is one.
+    func format(of connection: ConnectionID) -> WatchFormat? { streams[connection]?.format }
+
     /// Begins a stream, which is told what there is as soon as it is looked at.
     func add(
         _ connection: ConnectionID, _ source: any StreamSource, format: WatchFormat = .lines,

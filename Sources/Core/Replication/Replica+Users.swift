@@ -1,0 +1,21 @@
+import Consensus
+import Primitives
+import Store
+
+extension Replica {
+    /// Whether the state has users, or an unapplied entry may create the first one. The commit index on disk
+    /// can lag, so a restarted node may have applied such an entry before it stopped.
+    public var mayHaveUsers: Bool {
+        if keyspace.access.isFounded { return true }
+        var index = keyspace.appliedIndex.next
+        while let entry = cache[index] {
+            if entry.kind == .command, let command = try? Command(decoding: entry.payload),
+                case .coordinate(.act(let action)) = command.operation, action.value is any AccessAction
+            {
+                return true
+            }
+            index = index.next
+        }
+        return false
+    }
+}

@@ -1,0 +1,57 @@
+// Classifies plans for the checks that all routes share. The switches have no default, so that a new kind of
+// plan has to be classified.
+
+extension Plan {
+    /// Whether carrying out the plan changes anything, whatever the request's method.
+    package var hasSideEffects: Bool {
+        switch self {
+        case .answer, .read, .messageRecord, .transitions, .audit: false
+        case .write, .importLines, .transfer, .message, .messages, .broadcast, .secret, .deferred: true
+        case .local(let plan): plan.view.hasSideEffects
+        case .fault(let plan): plan.action != .list
+        case .events(let plan):
+            switch plan.question {
+            case .publish: true
+            case .list, .follow, .show: false
+            }
+        }
+    }
+
+    /// Whether the plan only reports on the node and its peers: it changes and reveals no client data.
+    package var isNodeStatus: Bool {
+        switch self {
+        case .answer: true
+        case .local(let plan): plan.view.isNodeStatus
+        case .fault(let plan): plan.action == .list
+        case .read, .messageRecord, .transitions, .audit, .write, .importLines, .transfer, .message,
+            .messages, .broadcast, .secret, .deferred, .events:
+            false
+        }
+    }
+}
+
+extension LocalPlan.View {
+    fileprivate var hasSideEffects: Bool {
+        switch self {
+        case .state, .gossip, .detector, .doctor, .cluster, .members, .member, .leader, .raft, .raftLog,
+            .transitions, .probe, .health, .metrics, .participantState, .clock(.read), .clock(.now),
+            .clock(.skew), .backup(.list), .backup(.fetch(.some, _)):
+            false
+        // Even without `ack=auto`, reading an inbox counts as a delivery attempt.
+        case .inbox, .acknowledge, .showState, .step, .snapshot, .clock(.tick), .clock(.observe): true
+        // These write a checkpoint, or make every node hash its state.
+        case .backup(.make), .backup(.fetch(.none, _)), .verify: true
+        }
+    }
+
+    fileprivate var isNodeStatus: Bool {
+        switch self {
+        case .state, .gossip, .detector, .doctor, .verify, .cluster, .members, .member, .leader, .raft,
+            .transitions, .probe, .health, .metrics, .clock(.read), .clock(.now), .clock(.skew):
+            true
+        case .raftLog, .participantState, .backup, .inbox, .acknowledge, .showState, .step, .snapshot,
+            .clock(.tick), .clock(.observe):
+            false
+        }
+    }
+}

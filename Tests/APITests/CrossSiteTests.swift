@@ -1,0 +1,93 @@
+// What is decided before a request is carried out: which site sent it, and whether its body may be parsed.
+
+import API
+import HTTP
+import Primitives
+import Testing
+
+private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
+
+@Suite struct `Cross-site requests` {
+    private static let foreign: [[String: String]] = [
+        ["Origin": "https://other.example"], ["Sec-Fetch-Site": "cross-site"],
+        ["Sec-Fetch-Site": "same-site"],
+        browser, browser.merging(["Referer": "http://other.example/n2.example:7070"]) { $1 },
+    ]
+
+    private func isDenied(_ plan: Plan) -> Bool {
+        if case .answer(let response) = plan { response.problem == .originDenied } else { false }
+    }
+
+    @Test(arguments: foreign)
+    func `reach no GET route that changes something, and all others`(_ fields: [String: String]) throws {
+        var (seen, denied): (Set<String>, Set<String>) = ([], [])
+        for request in try exampleRequests(adding: fields) where request.method == .get {
+            let (plan, route) = api.planAndRoute(for: request)
+            let entry = try #require(route).entry
+            seen.insert(entry.name)
+            #expect(!plan.hasSideEffects, "\(entry.name)")
+            if isDenied(plan) { denied.insert(entry.pattern) }
+        }
+        #expect(Set(RouteEntry.all.filter { $0.method == .get }.map(\.name)).subtracting(seen) == [])
+        #expect(
+            denied == [
+                "/leases/{id}/hold", "/inbox/{participant}", "/inbox/{participant}/stream", "/snapshots/{id}",
+                "/verify",
+            ])
+        // The route table says the same in other words.
+        for entry in RouteEntry.all where entry.method == .get {
+            guard case .right(let right, _, _) = entry.demand, right == .write || right == .acquire else {
+                continue
+            }
+            #expect(denied.contains(entry.pattern), "\(entry.name)")
+        }
+    }
+
+    @Test(arguments: foreign)
+    func `change nothing by HEAD either`(_ fields: [String: String]) {
+        #expect(isDenied(plan(.head, "/inbox/b?ack=auto", fields)))
+        #expect(!isDenied(plan(.head, "/kv/a", fields)))
+    }
+
+    @Test(arguments: [
+        [:], ["Origin": "http://n2.example:7070"], ["Sec-Fetch-Site": "same-origin"],
+        ["Sec-Fetch-Site": "none"],
+        ["User-Agent": "Mozilla/5.0 PowerShell/7.4"],
+        browser.merging(["Referer": "http://n2.example:7070/ui/"]) { $1 },
+        ["Origin": "http://ops.example", "Sec-Fetch-Site": "cross-site"],
+    ])
+    func `are not those of programs, of the node's own pages or of allowed ones`(_ fields: [String: String]) {
+        var settings = settings
+        settings.corsOrigins = ["http://ops.example"]
+        let plan = NativeAPI(settings: settings).plan(for: request(.get, "/leases/a/hold", fields))
+        #expect(plan.hasSideEffects)
+    }
+}
+
+@Suite struct `Requests of unknown clients` {
+    @Test func `have no body parsed`() throws {
+        var count = 0
+        for var request in try exampleRequests() where !request.method.isSafe {
+            request.body = Array("{".utf8)
+            let (plan, route) = api.planAndRoute(for: request, defersBody: true)
+            // The body of a key is its value.
+            if route?.entry.pattern == "/kv/{key...}" { continue }
+            if case .deferred = plan { count += 1 } else { Issue.record("\(route?.entry.name ?? "")") }
+        }
+        #expect(count > 80)
+    }
+
+    @Test(arguments: ["/auth/login", "/auth/bootstrap"])
+    func `have small bodies where that cannot wait`(_ target: String) {
+        let body = #"{"user":"zoe","password":"secret words"}"# + String(repeating: " ", count: 17_000)
+        #expect(immediate(.post, target, body: body)?.code == "content_too_large")
+    }
+
+    @Test func `may ask whether a node leads, but not which one does`() throws {
+        let route = try #require(api.planAndRoute(for: request(.head, "/leader")).route)
+        #expect(NativeAPI.isPublic(.head, route))
+        #expect(!NativeAPI.isPublic(.get, route) && !NativeAPI.isPublic(.options, route))
+        let opened = RoutePlace.all.filter { NativeAPI.isPublic(.head, $0) != NativeAPI.isPublic(.get, $0) }
+        #expect(opened == [route])
+    }
+}
