@@ -112,6 +112,7 @@ extension NodeLoop {
 
     /// What somebody may not see is left out, as in lists.
     private func sees(_ need: Need, on connection: ConnectionID) -> Bool {
+        guard servesData else { return false }
         guard let caller = callers[connection] else { return true }
         do throws(AccessRefusal) {
             try judge(caller.who).demand(need)
