@@ -59,10 +59,10 @@ open_request receive -X POST "$a/queues/q/receive?wait=1m"
 open_request lock-watch "$a/locks/taken/watch"
 open_request watch "$a/watch?prefix=secret/&snapshot"
 open_request hold -X POST "$a/locks/anonymous/acquire?hold&ttl=60s"
-open_request wide-watch "${Z[@]}" -i "$a/watch?prefix="
-open_request own-watch "${Z[@]}" -i "$a/watch?prefix=app/"
+open_request wide-watch "${Z[@]}" "$a/watch?prefix=&snapshot"
+open_request own-watch "${Z[@]}" "$a/watch?prefix=app/&snapshot"
 open_request own-hold "${R[@]}" -X POST "$a/locks/own/acquire?hold&ttl=60s"
-begun() { has watch hunter2 && has hold token && has own-hold token && has own-watch 200 && has wide-watch 200; }
+begun() { has watch hunter2 && has hold token && has own-hold token && has own-watch snapshot_end && has wide-watch snapshot_end; }
 within 10 begun
 get -o /dev/null "${R[@]}" -X PUT "$a/auth?enabled=true"
 get -o /dev/null "${R[@]}" -X PUT "$a/kv/secret/db" -d hunter3
