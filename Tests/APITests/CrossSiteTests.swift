@@ -3,6 +3,7 @@
 import API
 import HTTP
 import Primitives
+import Store
 import Testing
 
 private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
