@@ -22,7 +22,8 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     @Test(arguments: foreign)
     func `reach no GET route that changes something, and all others`(_ fields: [String: String]) throws {
         var (seen, denied): (Set<String>, Set<String>) = ([], [])
-        for request in try exampleRequests(adding: fields) where request.method == .get {
+        let probes = ["/livez/loop", "/readyz/loop", "/startupz/loop"].map { request(.get, $0, fields) }
+        for request in try exampleRequests(adding: fields) + probes where request.method == .get {
             let (plan, route) = api.planAndRoute(for: request)
             let entry = try #require(route).entry
             seen.insert(entry.name)
