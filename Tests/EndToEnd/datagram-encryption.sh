@@ -42,6 +42,19 @@ for i in $NODES; do within 10 requires_secret "$i"; done
 sends authentication 0
 sed -i '$d' "$WORK/.curlrc"
 
+restart() { end TERM "$1"; start "$@"; wait_ready; }
+begin
+restart 2 --cluster-key-file "$WORK/key" --allow-insecure
+sends "a-key-on-the-receiver" 2
+for i in 1 3; do restart "$i" --cluster-key-file "$WORK/key" --allow-insecure; done
+sends "a-key-on-all" 0
+
+end_all
+rm -rf "$WORK/n1"
+start 1 --cluster-key-file "$WORK/key"
+within 10 curl -so /dev/null "$(url 1)/livez"
+same "an empty node with a key serves no peer without it" 403 "$(status "$(url 1)/peer/cluster")"
+
 begin --cluster-key-file "$WORK/key"
 sends key 0
 before=$(refused)

@@ -23,7 +23,6 @@ same "without authentication the peer routes are open" 200 "$(status "$(url 1)/p
 token=$("$PARLEY_BIN" auth bootstrap --endpoints "$(endpoints)")
 parley put secret private-value >/dev/null
 end TERM 3
-rm -f "$WORK/n3/peer-secret"
 parley auth enable >/dev/null
 check "enabling authentication closes them" within 5 is_closed 1
 for route in "POST messages" "POST standing" "POST findings" "POST faults" "GET snapshots/1-1" "GET cluster" "GET unknown"; do
@@ -45,8 +44,17 @@ parley backup "$WORK/backup.parley" >/dev/null
 { get "$(url 1)/peer/secret"; cat "$WORK/backup.parley" "$WORK"/n?.log; } >"$WORK/visible"
 same "backups and logs don't hold the secret" 0 "$(grep -ca "$secret" "$WORK/visible" || true)"
 
+signal STOP 1
+signal STOP 2
 start 3
-check "a node that was down, and has no secret, catches up" within 20 serves 3
+within 10 curl -so /dev/null "$(url 3)/livez"
+check "a node that was down meanwhile is closed before it hears of it" is_closed 3
+signal CONT 1
+signal CONT 2
+end TERM 3
+rm "$WORK/n3/peer-secret"
+start 3
+check "without its secret it gets a copy, and catches up" within 20 serves 3
 check "and closes its peer routes" within 5 is_closed 3
 end KILL 2
 rm -rf "$WORK/n2"

@@ -9,11 +9,13 @@ peak() { awk '/VmHWM/ { most = $2 } /RssFile/ { print int((most - $2) / 1024) }'
 put() { head -c "$2" /dev/zero | tr '\0' x | get --retry 10 --retry-all-errors -o /dev/null -X PUT "$(url 1)/kv/$1" --data-binary @-; }
 begin() { end_all; rm -rf "$WORK/n1"; start 1 --memory-limit 128MiB; wait_ready; put small 1; }
 connections=()
-stall() { # stall COUNT TARGET [HEADER]: sends requests whose responses are never read
-    local n connection
+stall() { # stall COUNT TARGET [HEADER [BODY]]: sends requests whose responses are never read
+    local n connection body=${4:-} method=GET
+    [ -z "$body" ] || method=POST
     for ((n = 0; n < $1; n++)); do
         exec {connection}<>"/dev/tcp/127.0.0.1/$PORT"
-        printf 'GET %s HTTP/1.1\r\nHost: 127.0.0.1\r\n%s\r\n\r\n' "$2" "${3:-Accept: */*}" >&"$connection"
+        printf '%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\n%s\r\nContent-Length: %d\r\n\r\n%s' \
+            "$method" "$2" "${3:-Accept: */*}" "${#body}" "$body" >&"$connection"
         connections+=("$connection")
     done
 }
@@ -31,10 +33,21 @@ release
 check "the memory is freed when the clients leave" within 10 is_freed
 same "and large reads are served again" 1000000 "$(get "$(url 1)/kv/big/1" | wc -c)"
 stall 200 '/kv?prefix=big/' 'Accept: application/x-ndjson'
-check "unread NDJSON lists stop at the bound too" within 8 is_rejected /kv/big/1
+is_filled() { [ "$(unread)" -gt 10000000 ]; }
+check "unread NDJSON lists take memory" within 8 is_filled
+same "but leave enough for a large read" 1000000 "$(get --retry 3 "$(url 1)/kv/big/1" | wc -c)"
 release
 same "and a list that had to wait is complete" 12 \
     "$(get -m 30 -H 'Accept: application/x-ndjson' "$(url 1)/kv?prefix=big/" | grep -c '"key"')"
+transaction='{"then":[{"put":{"key":"s","value":"1"}},{"get":{"key":"big/1"}},{"get":{"key":"big/2"}},{"get":{"key":"big/3"}}]}'
+stall 60 /txn 'Content-Type: application/json' "$transaction"
+check "unread responses to transactions take memory" within 8 is_filled
+get -m 30 "$(url 1)/txn" --json "$transaction" -o "$WORK/deferred" &
+deferred=$!
+sleep 1
+release
+wait "$deferred"
+check "and a response that had to wait is complete" test "$(jq -c . "$WORK/deferred" | wc -c)" -gt 3000000
 check "the node stayed within its 128 MiB ($(peak))" [ "$(peak)" -le 128 ]
 
 begin
@@ -48,3 +61,5 @@ check "beside 300 unread watches the node stayed within its 128 MiB ($(peak))" [
 check "parley watch goes on" wait "$watch"
 same "and reports every change once" "$(seq -f w/%g 10 | xargs)" "$(jq -r '.events[]?.key' "$WORK/watch" | xargs)"
 release
+same "a watch may begin with a line that is larger than the output buffer" w/1 \
+    "$(get "$(url 1)/watch?prefix=w/&from=$from&max=1" | jq -r '.events[]?.key')"

@@ -77,6 +77,16 @@ import Testing
         #expect(before != nil && after == nil)
     }
 
+    @Test func duringAChangeoverAPeerIsAnsweredUnderItsOwnKey() throws {
+        var changing = cipher(2, [first, second])
+        changing.followsPeers = true
+        _ = try changing.open(sealed([second])[...], from: [NodeID(1)])
+        let reply = changing.seal(content, for: .events, to: NodeID(1)) ?? []
+        var strict = cipher(1, [second])
+        let opened = try strict.open(reply[...], from: [NodeID(2)])
+        #expect(opened.content == content)
+    }
+
     @Test func theLongestDatagramFitsEveryIPv6Path() {
         var sender = cipher(16_383, [first])
         let bytes = sender.seal([UInt8](repeating: 0, count: Datagram.longest), for: .links, to: NodeID(2))

@@ -119,14 +119,17 @@ import Testing
         #expect(waits(try plan(configuration("a"), [], callers: ["b"], others: .refused("no delivery"))))
     }
 
-    @Test func `a member that refuses the probe is alive, and is not replaced`() throws {
+    @Test func `a member is replaced unless it holds its address`() throws {
         var view = view(of: "b", ["a": 1, "b": 2])
         view.members = view.members.map {
             .init(id: $0.id, name: $0.name, url: $0.name == "a" ? "http://old:1" : $0.url)
         }
         #expect(
-            try plan(configuration("a", join: ["b"]), [view], others: .refused("no delivery"))
+            try plan(configuration("a", join: ["b"]), [view], others: .namesake)
                 == .join(through: [Self.url("b")], replacing: nil))
+        #expect(
+            try plan(configuration("a", join: ["b"]), [view], others: .notMember)
+                == .join(through: [Self.url("b")], replacing: "a"))
     }
 
     @Test func `a view survives its encoding`() {

@@ -80,7 +80,5 @@ package struct Reconnection {
 
 extension Problem {
     /// Whether the same read may succeed later or at another node.
-    package var isTransient: Bool {
-        status >= 500 || [408, 421, 429].contains(status) || code == "slow_consumer"
-    }
+    package var isTransient: Bool { status >= 500 || [408, 421, 429].contains(status) }
 }

@@ -1,11 +1,29 @@
 public import Primitives
 
-/// One version of a key, with bytes of its own. ``Row`` is the form that shares the store's bytes.
+/// One version of a key, as an outcome holds it. ``Row`` is the form in the store.
 public struct Item: Sendable, Equatable {
+    private enum Value: Equatable {
+        case copied([UInt8])
+        /// Many transactions may be applied at once, and a copy for each could exhaust the memory.
+        case shared(Row)
+
+        var bytes: [UInt8] {
+            switch self {
+            case .copied(let bytes): bytes
+            case .shared(let row): row.value
+            }
+        }
+
+        static func == (a: Value, b: Value) -> Bool { a.bytes == b.bytes }
+    }
+
+    private let storage: Value
     /// The key; never empty.
     public let key: [UInt8]
     /// The value, as it was given.
-    public let value: [UInt8]
+    public var value: [UInt8] { storage.bytes }
+    /// The size of the value.
+    public let valueCount: Int
     /// The revision that made the key, counted from its last deletion.
     public let createRevision: Revision
     /// The revision that wrote this version.
@@ -21,11 +39,17 @@ public struct Item: Sendable, Equatable {
         lease: String? = nil
     ) {
         self.key = key
-        self.value = value
+        (storage, valueCount) = (.copied(value), value.count)
         self.createRevision = createRevision
         self.modRevision = modRevision
         self.version = version
         self.lease = lease
+    }
+
+    init(_ row: Row) {
+        (key, storage, valueCount) = (row.key, .shared(row), row.valueCount)
+        (createRevision, modRevision) = (row.createRevision, row.modRevision)
+        (version, lease) = (row.version, row.lease)
     }
 }
 

@@ -179,7 +179,7 @@ extension Keyspace {
             switch steps[place] {
             case .get(let key):
                 guard case .success(let item) = scratch.get(key) else { return false }
-                if let item { left -= item.key.count + item.value.count }
+                if let item { left -= item.key.count + item.valueCount }
                 results[place] = .item(item)
             case .list(let range, let limit):
                 guard case .success(let page) = scratch.range(range, limit: limit) else { return false }

@@ -171,12 +171,8 @@ public struct Row: Sendable {
         }
     }
 
-    /// A copy of everything.
-    public var item: Item {
-        Item(
-            key: key, value: value, createRevision: createRevision, modRevision: modRevision,
-            version: version, lease: lease)
-    }
+    /// The same version as an item.
+    public var item: Item { Item(self) }
 
     /// Appends the key to `output`.
     public func appendKey(to output: inout [UInt8]) {

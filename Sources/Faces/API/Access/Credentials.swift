@@ -24,7 +24,7 @@ package enum TokenText {
     private static let start = Array("parley-".utf8)
 
     /// Byte by byte, because each request has one: to split a text takes ten times as long.
-    package static func read(_ text: ArraySlice<UInt8>) -> Credentials {
+    fileprivate static func read(_ text: ArraySlice<UInt8>) -> Credentials {
         guard text.starts(with: start) else { return .unreadable }
         let rest = text.dropFirst(start.count)
         let dash = UInt8(ascii: "-")

@@ -80,6 +80,7 @@ struct ChangesReplay {
                 "\(file.text) is damaged or unreadable; the files before it end at \(known.rfc3339)")
         }
         var text = "what is here ends at \(known.rfc3339): take a later backup, or more of its changes"
+        if pending.isEmpty { text += "; if nothing was written since, give that instant to --at" }
         if !pending.isEmpty { text += "; the file with entry \(next) is missing" }
         if foreign > 0 {
             text += "; \(foreign) incremental files in \(directory) belong to another history"

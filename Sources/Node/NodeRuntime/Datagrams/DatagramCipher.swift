@@ -9,15 +9,22 @@ struct DatagramCipher: ~Copyable {
     /// The first byte of an encrypted datagram.
     static let version: UInt8 = 2
 
-    private struct SessionKey { let salt: UInt64, key: [UInt8] }
+    private struct SessionKey {
+        /// The index in ``keys`` of the key that it was derived from.
+        let origin: Int
+        let salt: UInt64
+        let key: [UInt8]
+    }
 
     /// The first one encrypts; any of them decrypts, so that they can be rotated.
-    var keys: [[UInt8]] = [] { didSet { if keys != oldValue { (sending, receiving) = (nil, [:]) } } }
+    var keys: [[UInt8]] = [] { didSet { if keys != oldValue { (sending, receiving) = ([:], [:]) } } }
+    /// Whether a peer is answered under the key that it uses itself, rather than the first.
+    var followsPeers = false
 
     private let cluster: UInt64
     private let own: NodeID
     private var aead = AEAD()
-    private var sending: SessionKey?
+    private var sending: [Int: SessionKey] = [:]
     private var counter: UInt32
     /// The key of each peer's last authentic datagram.
     private var receiving: [NodeID: SessionKey] = [:]
@@ -28,11 +35,12 @@ struct DatagramCipher: ~Copyable {
 
     /// Returns nil if there is no key.
     mutating func seal(_ content: [UInt8], for service: DatagramService, to receiver: NodeID) -> [UInt8]? {
-        guard let key = keys.first else { return nil }
+        guard !keys.isEmpty else { return nil }
         counter &+= 1
-        if counter == 0 { sending = nil }
-        let session = sending ?? derive(from: key, sender: own, salt: Self.randomSalt())
-        sending = session
+        if counter == 0 { sending = [:] }
+        let origin = followsPeers ? receiving[receiver]?.origin ?? 0 : 0
+        let session = sending[origin] ?? derive(from: origin, sender: own, salt: Self.randomSalt())
+        sending[origin] = session
         var writer = ByteWriter(capacity: DatagramSeal.longestDatagram)
         writer.byte(Self.version)
         writer.counter(own)
@@ -57,7 +65,7 @@ struct DatagramCipher: ~Copyable {
         guard peers.contains(sender) else { throw .misdirected }
         guard !keys.isEmpty else { throw .unsealed }
         let known = receiving[sender].flatMap { $0.salt == salt ? [$0] : nil }
-        for session in known ?? keys.map({ derive(from: $0, sender: sender, salt: salt) }) {
+        for session in known ?? keys.indices.map({ derive(from: $0, sender: sender, salt: salt) }) {
             let plaintext = aead.open(
                 reader.rest, key: session.key, nonce: Self.nonce(counter), associated: Self.name(own))
             guard let plaintext else { continue }
@@ -70,11 +78,11 @@ struct DatagramCipher: ~Copyable {
 
     mutating func forget(_ peer: NodeID) { receiving[peer] = nil }
 
-    private func derive(from key: [UInt8], sender: NodeID, salt: UInt64) -> SessionKey {
+    private func derive(from origin: Int, sender: NodeID, salt: UInt64) -> SessionKey {
         var writer = ByteWriter(capacity: 48)
         writer.raw("parley datagram key".utf8)
         for number in [cluster, sender.rawValue, salt] { writer.fixed(number) }
-        return SessionKey(salt: salt, key: Secret.hmac(writer.take(), key: key))
+        return SessionKey(origin: origin, salt: salt, key: Secret.hmac(writer.take(), key: keys[origin]))
     }
 
     private static func randomSalt() -> UInt64 { Secret.random(8).reduce(0) { $0 << 8 | UInt64($1) } }
@@ -98,4 +106,6 @@ struct DatagramPolicy: Equatable {
     var clearPeers: Set<NodeID> = []
     /// Whether datagrams in clear are accepted.
     var acceptsClear = true
+    /// Whether some peers may have a cluster key and others none.
+    var isChangeover = false
 }

@@ -48,7 +48,7 @@ final class Datagrams {
     private var seal: DatagramSeal
     private var cipher: DatagramCipher
     /// Nothing is sent or accepted until the node loop has set it.
-    private var policy = DatagramPolicy(encrypts: true, acceptsClear: false)
+    private(set) var policy = DatagramPolicy(encrypts: true, acceptsClear: false)
     private var isAlone: Bool
     private var addresses: [NodeID: SocketAddress] = [:]
     private var buffer = [UInt8](repeating: 0, count: DatagramSeal.longestDatagram + 1)
@@ -99,6 +99,7 @@ final class Datagrams {
     /// `keys` authenticate the datagrams that `policy` leaves in clear.
     func use(_ keys: [SharedKey], _ policy: DatagramPolicy) {
         (seal.keys, cipher.keys, self.policy) = (keys, policy.keys, policy)
+        cipher.followsPeers = policy.isChangeover
     }
 
     /// A peer takes datagrams there.
@@ -126,6 +127,9 @@ final class Datagrams {
 
     private func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRefusal) -> Datagram {
         if bytes.first == DatagramCipher.version { return try cipher.open(bytes, from: seal.known) }
+        var seal = seal
+        // The second byte says whether the sender has a key.
+        if policy.isChangeover, bytes.dropFirst().first == 0 { seal.keys = [] }
         let datagram = try seal.open(bytes)
         guard policy.acceptsClear else { throw .unsealed }
         return datagram

@@ -8,7 +8,6 @@ import NodeCore
 import Platform
 import Primitives
 import Replication
-import Secrets
 import Store
 import WAL
 
@@ -27,8 +26,8 @@ extension NodeLoop {
     /// Responds to `GET /peer/cluster`.
     func describeCluster(_ request: Request, on connection: ConnectionID) {
         guard
-            !gate.keyring.isRequired || gate.isProvenPeer(request, from: server.visitor(of: connection))
-                || mayAddMembers(request)
+            !gate.keyring.isEnforced || gate.isProvenPeer(request, from: server.visitor(of: connection))
+                || mayAddMembers(request, on: connection)
         else { return refusePeer(connection, .unprovenPeer, "the token may not administer the cluster") }
         let replica = node.replica
         var view = ClusterView(
@@ -53,14 +52,10 @@ extension NodeLoop {
         server.respond(to: connection, response, at: now, into: &inbound)
     }
 
-    /// Whether a request has a token with which its sender could join anyway.
-    private func mayAddMembers(_ request: Request) -> Bool {
-        guard let field = request.field("authorization"), field.starts(with: "Bearer ".utf8),
-            case .token(let id, let secret) = TokenText.read(field.dropFirst(7)),
-            let token = node.replica.keyspace.access.tokens[id],
-            Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes)
-        else { return false }
-        return judge(Principal(user: token.user, token: id)).refusal(of: [Need(.admin, .cluster)]) == nil
+    /// Whether a request comes from a user who could add the node anyway.
+    private func mayAddMembers(_ request: Request, on connection: ConnectionID) -> Bool {
+        guard let who = principal(inHeadOf: request, on: connection) else { return false }
+        return judge(who).allows(Need(.admin, .cluster))
     }
 
     /// Passes the sender of a peer request on to the search, if there is one.

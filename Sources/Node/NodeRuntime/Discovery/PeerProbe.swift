@@ -45,7 +45,11 @@ struct PeerProbe: ~Copyable {
         case .offer(let offer):
             var hasSecret: Bool { keyring.secret?.summary.fingerprint == offer.summary.fingerprint }
             if hasSecret { return nil }
-            guard secrets.request(offer, from: url, isMember: seeds.contains(url)) else { return .notMember }
+            switch secrets.request(offer, from: url, isMember: seeds.contains(url)) {
+            case 404: return .notMember
+            case 409: return .namesake
+            default: break
+            }
             let deadline = Clock.now() + .seconds(1)
             while !hasSecret, Clock.now() < deadline { CurrentThread.sleep(for: .milliseconds(10)) }
             return hasSecret ? nil : .refused(Self.noDelivery)

@@ -24,6 +24,8 @@ enum ProbeResult: Sendable, Equatable {
     case unsupported
     /// The node requires credentials, and has no member of this node's name.
     case notMember
+    /// The node requires credentials, and has this node's name itself.
+    case namesake
     /// The node requires credentials that this one could not show, for this reason.
     case refused(String)
     case unreachable(String)
@@ -96,6 +98,7 @@ struct StartPlanner: Sendable {
         case .unsupported where seed.source == .join, .notMember where seed.source == .join:
             return admission(replacing: configuration.replaces)
         case .notMember: return nil
+        case .namesake: return isRelevant ? .wait("has this node's name") : nil
         case .unsupported:
             return isRelevant ? .wait("counts this node as a member, but runs an earlier release") : nil
         case .view(let view):
@@ -140,7 +143,7 @@ struct StartPlanner: Sendable {
         // Two processes must never share an id. If the other one runs, admission fails: the name is taken.
         switch holder {
         case .view(let other) where other.node == member.name: return admission(through: seed, replacing: nil)
-        case .unsupported, .notMember, .refused: return admission(through: seed, replacing: nil)
+        case .unsupported, .namesake: return admission(through: seed, replacing: nil)
         default: return admission(through: seed, replacing: member.name)
         }
     }

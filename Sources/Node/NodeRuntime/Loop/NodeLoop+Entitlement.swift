@@ -96,6 +96,7 @@ extension NodeLoop {
             // This is what the release before says to what it does not know; anybody else may say 404, too.
             if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") {
                 testimony = .unaware
+                mayHaveUnprovenPeers = true
             }
             take(testimony, to: batch, from: peer)
             if !isHistoryRejected(status, body, by: peer), tellsRemoval(status, body) {

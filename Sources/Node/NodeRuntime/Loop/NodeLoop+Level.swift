@@ -90,7 +90,6 @@ extension NodeLoop {
         do throws(DataFolderError) {
             try DataFolder.raise(to: level, in: configuration.dataDirectory, on: PosixDisk())
             writtenLevel = level
-            gate.follow(level)
             report(.level(level))
         } catch {
             report(.warning("the agreed level can't be written down: \(error)"))

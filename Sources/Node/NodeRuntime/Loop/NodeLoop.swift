@@ -72,6 +72,8 @@ final class NodeLoop {
     /// Not before then is it looked at again whether the level can be raised.
     var looksAtLevelAt = Instant.zero
     var peerAuthentication = PeerAuthenticationInputs()
+    /// Whether a level of 1 is the cluster's. That of a node that started empty says nothing.
+    var mayHaveUnprovenPeers: Bool
     /// The current series of 403 responses from each peer.
     var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
     /// What was last told of the trouble with each peer.
@@ -95,6 +97,9 @@ final class NodeLoop {
     var staleness: StalenessLimits
     /// Long bodies on their way.
     var bodies: [ConnectionID: LongBody] = [:]
+    /// Large responses to committed writes that wait for memory, one per connection at most.
+    var deferredResponses:
+        [(connection: ConnectionID, plan: WritePlan, outcome: Outcome, context: AnswerContext)] = []
     /// Backups on their way.
     var downloads: [ConnectionID: Download] = [:]
     /// The backups that the node keeps by itself, if it does.
@@ -220,13 +225,13 @@ final class NodeLoop {
         self.backups = backups
         self.peers = peers
         self.addresses = addresses
+        mayHaveUnprovenPeers = replica.raft.lastIndex > .zero
         node = Node(
             cluster: roster.cluster, peers: roster.peers.map(\.id), replica: replica,
             incarnation: incarnation)
         self.entitlement = entitlement
         levels = MemberLevels(own: configuration.highestLevel, peers: roster.peers.count)
         writtenLevel = level
-        gate.follow(level)
         gate.ask(forUsers: node.replica.keyspace.access.isEnabled)
         peerConnections = [Set<ConnectionID>](repeating: [], count: roster.peers.count)
         requestIDs = RequestIDs(seed: seed)

@@ -12,32 +12,37 @@ struct PeerAuthenticationInputs: Equatable {
     var keyring = -1
     var levels = 0
     var isLeader = false
-    var canEncrypt = false
+    var level = FormatLevel.first
+    var mayHaveUnprovenPeers = false
     var isAuthEnabled = false
-    /// Whether the node has caught up with a leader since it started.
-    var hasCaughtUp = false
+    /// Whether the node has been up to date with a leader in the last seconds.
+    var isCurrent = false
 }
 
 extension NodeLoop {
     func followPeerAuthentication() {
-        let inputs = PeerAuthenticationInputs(
-            keyring: gate.keyring.version, levels: levels.version,
-            isLeader: node.replica.raft.role == .leader,
-            canEncrypt: writtenLevel >= .peerSecret, isAuthEnabled: node.replica.keyspace.access.isEnabled,
-            hasCaughtUp: node.replica.currentAsOf != nil)
-        guard inputs != peerAuthentication else { return }
         let keyring = gate.keyring
+        let inputs = PeerAuthenticationInputs(
+            keyring: keyring.version, levels: levels.version, isLeader: node.replica.raft.role == .leader,
+            level: max(writtenLevel, node.replica.keyspace.agreedLevel),
+            mayHaveUnprovenPeers: mayHaveUnprovenPeers, isAuthEnabled: node.replica.keyspace.access.isEnabled,
+            isCurrent: node.replica.raft.isReady
+                || node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
+        guard inputs != peerAuthentication else { return }
         if inputs.keyring != peerAuthentication.keyring {
-            _ = peers.post(.say(headers: peerHeaders(configuration, roster, keyring)))
+            // If the transport's queue is full, the next turn tries again.
+            guard peers.post(.say(headers: peerHeaders(configuration, roster, keyring))) else { return }
         }
         peerAuthentication = inputs
-        let isRequired = inputs.canEncrypt && inputs.isAuthEnabled
-        if isRequired != keyring.isRequired, isRequired || inputs.hasCaughtUp { keyring.require(isRequired) }
+        gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
+        let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled
+        if isRequired != keyring.isRequired, isRequired || inputs.isCurrent { keyring.require(isRequired) }
+        keyring.note(isOutOfTouch: inputs.level >= .peerSecret && !inputs.isCurrent)
         let isConfidential = roster.members.allSatisfy { $0.url.hasPrefix("https:") }
         if inputs.isLeader, keyring.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true {
             keyring.generate(isConfidential: isConfidential)
         }
-        let policy = datagramPolicy
+        let policy = datagramPolicy(at: inputs.level)
         datagrams.use(keyring.keys, policy)
         // Without a leader nobody else would start the exchange.
         if policy.encrypts, policy.keys.isEmpty {
@@ -45,18 +50,23 @@ extension NodeLoop {
         }
     }
 
-    private var datagramPolicy: DatagramPolicy {
-        let (keys, secret) = (
-            gate.keyring.keys.map(\.bytes), gate.keyring.secret.map { [$0.text.bytes] } ?? []
-        )
-        var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? keys + secret : keys)
+    private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
+        let keys = gate.keyring.keys.map(\.bytes)
+        let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
+        // While a key is introduced, only the secret is known to everyone.
+        var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
+        policy.isChangeover = configuration.allowsInsecure
         guard configuration.highestLevel >= .peerSecret,
             configuration.tls != nil || !keys.isEmpty || gate.keyring.isRequired
         else { return policy }
         policy.encrypts = true
-        policy.acceptsClear = configuration.allowsInsecure || writtenLevel < .peerSecret
-        guard writtenLevel < .peerSecret else { return policy }
-        let older = node.links.indices.filter { levels[$0].map { $0.level < .peerSecret } ?? false }
+        policy.acceptsClear = configuration.allowsInsecure || level < .peerSecret
+        guard level < .peerSecret else { return policy }
+        // A peer's level is forgotten with its last connection, which followers close when it is idle.
+        let older = node.links.indices.filter { place in
+            levels[place].map { $0.level < .peerSecret }
+                ?? datagrams.policy.clearPeers.contains(node.links[place].id)
+        }
         policy.clearPeers = Set(older.map { node.links[$0].id })
         return policy
     }
@@ -88,7 +98,8 @@ extension NodeLoop {
             ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
         warn(
             of: peer,
-            "refused messages with status 403: \(causes)authentication is enabled, and this node is not a "
-                + "member there or can't be reached at its member URL")
+            "refused messages with status 403: \(causes)the two can't exchange the peer secret, because one is "
+                + "no member for the other or is not at its member URL; for a member, copy the file peer-secret "
+                + "from a working node and restart it")
     }
 }

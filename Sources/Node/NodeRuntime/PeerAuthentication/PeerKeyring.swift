@@ -33,6 +33,7 @@ final class PeerKeyring: Sendable {
         var keyProofs: [[UInt8]]
         var secret: PeerSecret?
         var isRequired = false
+        var isOutOfTouch = false
         var expected: [SecretOffer] = []
         var peers: [String: Peer] = [:]
         var work = Work()
@@ -56,8 +57,11 @@ final class PeerKeyring: Sendable {
     var version: Int { changes.load(ordering: .acquiring) }
     var keys: [SharedKey] { state.withLock { $0.keys } }
     var secret: PeerSecret? { state.withLock { $0.secret } }
-    /// Whether peers must show credentials although the operator has configured none.
+    /// Whether authentication is enabled as far as this node knows, in a cluster that has peer secrets.
     var isRequired: Bool { state.withLock { $0.isRequired } }
+    /// Whether peers must show credentials although the operator has configured none. A node that is out of
+    /// touch asks for them too: authentication may have been enabled meanwhile.
+    var isEnforced: Bool { state.withLock { $0.isRequired || $0.isOutOfTouch && $0.secret != nil } }
     var peers: [String: Peer] { state.withLock { $0.peers } }
 
     func use(_ keys: [SharedKey]) {
@@ -68,6 +72,8 @@ final class PeerKeyring: Sendable {
         change { ($0.secret, $0.isRequired) = (file.secret, file.isRequired) }
     }
     func require(_ isRequired: Bool) { change { $0.isRequired = isRequired } }
+
+    func note(isOutOfTouch: Bool) { state.withLock { $0.isOutOfTouch = isOutOfTouch } }
 
     /// Generates a secret, unless the present one is good enough.
     func generate(isConfidential: Bool) {
@@ -140,6 +146,7 @@ final class PeerKeyring: Sendable {
             }
             guard let offer else { return Response(status: 204) }
             return Response(status: 200, contentType: "application/json", body: offer.encode())
+        case .post where request.body.elementsEqual(name.utf8): return Response(status: 409)
         case .post:
             return Response(
                 status: scheduleDelivery(to: String(decoding: request.body, as: UTF8.self)) ? 202 : 404)

@@ -34,15 +34,15 @@ struct SecretClient: ~Copyable {
         }
     }
 
-    /// Asks for a delivery of the offered secret. Returns false if the peer has no member of this name.
+    /// Asks for a delivery of the offered secret. Returns the status of the response.
     ///
     /// A secret from a source that is not known to be a member ranks last, so it can't displace that of the
     /// cluster.
-    mutating func request(_ offer: SecretOffer, from url: String, isMember: Bool) -> Bool {
+    mutating func request(_ offer: SecretOffer, from url: String, isMember: Bool) -> Int? {
         var offer = offer
         if !isMember { (offer.summary.createdAt, offer.summary.isConfidential) = (.max, false) }
         keyring.expect(offer)
-        return (try? perform("POST", url, Array(name.utf8)))?.status != 404
+        return (try? perform("POST", url, Array(name.utf8)))?.status
     }
 
     /// A failure needs no handling: the member asks again.

@@ -19,7 +19,7 @@ final class Gate: Sendable {
     /// Whether everybody has to say by a token, a password or a certificate which user he is.
     private let usersAreAsked = Atomic<Bool>(false)
     /// Whether all members show that they know the key: earlier releases don't.
-    private let peersProve = Atomic<Bool>(false)
+    private let peersProve = Atomic<Bool>(true)
     private let allowsInsecure, isExposed: Bool
     /// Whom it has refused before the body was read, and was not asked about yet.
     private let refused = Mutex<[Refused]>([])
@@ -46,10 +46,8 @@ final class Gate: Sendable {
         hasKeys = !configuration.clusterKeys.isEmpty
     }
 
-    /// The cluster has agreed on a level of forms.
-    func follow(_ level: FormatLevel) {
-        peersProve.store(level >= .provenPeers, ordering: .relaxed)
-    }
+    /// Sets whether peers must prove the cluster key, which releases of level 1 can't.
+    func requireKey(_ isRequired: Bool) { peersProve.store(isRequired, ordering: .relaxed) }
 
     /// Users are asked for from now on, or not any more.
     func ask(forUsers areAsked: Bool) { usersAreAsked.store(areAsked, ordering: .relaxed) }
@@ -100,7 +98,7 @@ final class Gate: Sendable {
         if hasKeys || asksClients, !allowsInsecure {
             return !speaksTLS && !peersProve.load(ordering: .relaxed)
         }
-        guard keyring.isRequired else { return true }
+        guard keyring.isEnforced else { return true }
         // The first hands out nothing to its caller, and the second checks the token itself.
         return request.path.elementsEqual(PeerKeyring.path.utf8)
             || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
@@ -112,8 +110,8 @@ final class Gate: Sendable {
         let hasSecret = keyring.checkSecret(of: request)
         if visitor.certificate?.isNode == true || hasKeys && keyring.showsKey(request) { return true }
         // The operator's credentials can be revoked, so the generated secret is no substitute for them.
-        guard hasKeys || asksClients else { return hasSecret || !keyring.isRequired }
-        return allowsInsecure && hasSecret && keyring.isRequired
+        guard hasKeys || asksClients else { return hasSecret || !keyring.isEnforced }
+        return allowsInsecure && hasSecret
     }
 
     /// What orchestrators ask, who have no certificates.

@@ -87,6 +87,28 @@ extension NodeLoop {
         }
     }
 
+    /// Responds to a committed write. It can't be rejected, so a large response waits until there is memory.
+    func respond(
+        to plan: WritePlan, _ outcome: Outcome, _ context: AnswerContext, on connection: ConnectionID
+    ) {
+        let response = api.render(write: plan, outcome: outcome, context: context)
+        guard response.body.count <= Self.smallOutput || hasSpareResponseMemory else {
+            return deferredResponses.append((connection, plan, outcome, context))
+        }
+        answer(connection, response)
+    }
+
+    /// Whether a deferred response could be sent at once.
+    var hasReadyResponse: Bool { !deferredResponses.isEmpty && hasSpareResponseMemory }
+
+    func sendDeferredResponses() {
+        deferredResponses.removeAll { !server.isWaiting($0.connection) }
+        while hasReadyResponse {
+            let next = deferredResponses.removeFirst()
+            respond(to: next.plan, next.outcome, next.context, on: next.connection)
+        }
+    }
+
     /// Whether a long body could go on at once.
     var hasReadyBody: Bool { !bodies.isEmpty && bodies.keys.contains { isReady($0) } }
 
@@ -94,7 +116,7 @@ extension NodeLoop {
         guard let body = bodies[connection] else { return false }
         let unsent = server.outputCount(of: connection)
         guard body.waiting == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
-        return !body.needsMemory || hasResponseMemory
+        return !body.needsMemory || hasSpareResponseMemory
     }
 
     /// Bytes of a long body that may wait for a slow client.

@@ -181,8 +181,7 @@ extension NodeLoop {
                 }
             }
             endTry(plan, on: connection)
-            let context = writeContext(plan, id)
-            answer(connection, api.render(write: plan, outcome: outcome, context: context))
+            respond(to: plan, outcome, writeContext(plan, id), on: connection)
         case .importing(let importing): advance(importing, after: .outcome(outcome))
         case .renewal(let connection, let start): finishRenewal(of: connection, since: start, outcome)
         case .taking(let taking):

@@ -23,6 +23,8 @@ extension NodeLoop {
             connection.number, request, in: state(on: connection), at: now, wall: bookmarkTime,
             into: &watchEffects)
         carryOutWatchEffects()
+        // The response's head is still in the buffer, so a large first line has to wait for it.
+        tellUnsent(on: connection)
     }
 
     /// Gives all streams what they are due. They go by the history, and wait until that is complete.

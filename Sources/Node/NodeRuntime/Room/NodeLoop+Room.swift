@@ -16,7 +16,7 @@ extension NodeLoop {
         room.forget(at: now)
         lookAtMemory()
         // Otherwise they would keep large responses from everyone until the write timeout.
-        if !hasResponseMemory { server.dropReaders(stalledFor: .seconds(2), at: now, into: &inbound) }
+        if !hasSpareResponseMemory { server.dropReaders(stalledFor: .seconds(2), at: now, into: &inbound) }
         lookAtDisk()
         let leader = node.replica.raft.leader
         let leads = leader == roster.own
@@ -117,15 +117,19 @@ extension NodeLoop {
     /// The memory of responses that clients have not read yet.
     private var responseBytes: Int { bodies.values.reduce(server.bufferedOutput) { $0 + $1.byteCount } }
 
-    /// Whether further responses may be built. Slow clients could otherwise take the node past its limit.
-    var hasResponseMemory: Bool {
+    /// Whether output that could also wait may be built. The last quarter is kept for what would be rejected.
+    var hasSpareResponseMemory: Bool { responsesFit(room.responseLimit / 4 * 3) }
+
+    private func responsesFit(_ limit: Int) -> Bool {
         // The first test saves the sum over all long bodies.
-        server.bufferedOutput < room.responseLimit && responseBytes < room.responseLimit
+        server.bufferedOutput < limit && responseBytes < limit
     }
+
+    static var smallOutput: Int { 4 << 10 }
 
     /// Whether a connection may get more output. A little is always allowed, so that small reads go on.
     func mayBuffer(_ count: Int, on connection: ConnectionID) -> Bool {
-        server.outputCount(of: connection) + count <= 4 << 10 || hasResponseMemory
+        server.outputCount(of: connection) + count <= Self.smallOutput || responsesFit(room.responseLimit)
     }
 
     /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state

@@ -11,7 +11,7 @@ import Watches
 extension NodeLoop {
     /// When one of them must be seen to.
     var connectionDeadline: Instant {
-        if hasReadyBody || hasReadyDownload || requests.hasPausedImports { return .zero }
+        if hasReadyBody || hasReadyResponse || hasReadyDownload || requests.hasPausedImports { return .zero }
         // In their place: to ask this object for them copies them.
         func deadline(of watches: inout WatchTable) -> Instant { watches.deadline }
         // Watches rest while history is behind, and the replica has a deadline for that.
@@ -24,6 +24,7 @@ extension NodeLoop {
         if needsReauthorization { progressCallers() }
         if !readsOfThePast.isEmpty { progressReadsOfThePast() }
         settleWaiters()
+        if !deferredResponses.isEmpty { sendDeferredResponses() }
         progressBodies()
         progressDownloads()
         progressWatches()
