@@ -35,7 +35,7 @@ extension ProblemCode {
         entry(
             .badDuration, "bad_duration", 400, "Bad duration",
             cause: "A length of time is a whole number with ms, s, m or h, or alone for seconds.",
-            remedy: "Write 250ms, 30s, 5m, 1h or 30.", example: "curl '$P/kv/a?wait=soon&after=1'"),
+            remedy: "Write 250ms, 30s, 1h30m, 7d or 30.", example: "curl '$P/kv/a?wait=soon&after=1'"),
         entry(
             .futureRevision, "future_revision", 400, "Future revision",
             cause: "The cluster has never come to the revision that the request names.",

@@ -23,21 +23,11 @@ func signedDecimal(_ text: some Collection<UInt8>) -> Int64? {
     return magnitude == UInt64(Int64.max) + 1 ? .min : Int64(exactly: magnitude).map { -$0 }
 }
 
-/// The length of time that `250ms`, `30s`, `5m`, `1h` or a bare number of seconds stands for; nil for
-/// anything else. Lengths beyond the clock's range are cut to it.
+/// Parses a duration such as `250ms`, `1h30m` or a bare number of seconds. Commands hold milliseconds, so a
+/// finer one is refused rather than rounded to zero.
 func parseSpan(_ text: [UInt8]) -> Instant.Span? {
-    let digits = text.prefix { $0 >= 48 && $0 <= 57 }
-    guard let count = decimal(digits) else { return nil }
-    let unit: UInt64
-    switch String(decoding: text[digits.endIndex...], as: UTF8.self) {
-    case "ms": unit = 1_000_000
-    case "", "s": unit = 1_000_000_000
-    case "m": unit = 60_000_000_000
-    case "h": unit = 3_600_000_000_000
-    default: return nil
-    }
-    let (product, overflow) = count.multipliedReportingOverflow(by: unit)
-    return Instant.Span(nanoseconds: overflow ? .max : Int64(clamping: product))
+    guard let span = Instant.Span(parsing: text) else { return nil }
+    return span.nanoseconds % 1_000_000 == 0 || span.nanoseconds == .max ? span : nil
 }
 
 /// `bytes` as text if they are UTF-8, for messages to people; otherwise as escaped bytes, cut at 200.
