@@ -142,6 +142,27 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         }
     }
 
+    @Test func `counts its size anew after it was truncated or renamed`() throws {
+        let file = try AuditFile(AuditLog(path: path, bytes: 1_000), api) { _ in }
+        for number in 0..<40 {
+            file.post([record("/kv/k\(number)")])
+            while (try? Files.open(path, .read).size()) ?? 0 == 0 { usleep(100) }
+            #expect(try lines(path).map { $0["name"]?.string } == ["k\(number)"])
+            #expect(number % 20 == 19 ? rename(path, path + ".old") == 0 : truncate(path, 0) == 0)
+        }
+        file.stop()
+        #expect(try Files.list(folder.path) == ["audit.old"] && file.lost == 0)
+    }
+
+    @Test func `stays with the renamed file while the new one cannot be opened`() throws {
+        let file = try AuditFile(AuditLog(path: path), api) { _ in }
+        try Files.rename(path, to: path + ".old")
+        try Files.makeFolder(path)
+        file.post([record("/kv/a")])
+        file.stop()
+        #expect(try lines(path + ".old").map { $0["name"]?.string } == ["a"] && file.lost == 0)
+    }
+
     @Test func `says how much is missing when it could not be written`() throws {
         let place = folder.path + "/away"
         try Files.makeFolder(place)

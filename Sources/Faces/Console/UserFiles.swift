@@ -28,7 +28,7 @@ package enum PrivateFile {
 }
 
 /// A file that gets its name when it is whole, so that nobody takes a part for it. What is no file, as a pipe
-/// or a device, is written as it comes.
+/// or a device, is written as it comes. It holds stored data, so other users cannot read it.
 package struct OutputFile: ~Copyable {
     private let path: String
     private let descriptor: Descriptor
@@ -46,10 +46,13 @@ package struct OutputFile: ~Copyable {
             isStandardOutput || stat(cString(path), &status) == 0 && status.st_mode & S_IFMT != S_IFREG
         let target = isThing ? path : Self.target(of: path)
         let name = isThing ? path : target + ".part"
+        let mode = FilePermissions.forFile(at: name)
         let number = try attempt("open") {
-            isStandardOutput ? dup(STDOUT_FILENO) : open(cString(name), O_WRONLY | O_CREAT | O_CLOEXEC, 0o666)
+            isStandardOutput ? dup(STDOUT_FILENO) : open(cString(name), O_WRONLY | O_CREAT | O_CLOEXEC, mode)
         }
         let opened = Descriptor(owning: number)
+        // The shell may have created the file, or an earlier release may have left it.
+        FilePermissions.closeToOthers(descriptor: number)
         if !isThing {
             // Two commands that wrote the same file at once would mix their bytes.
             let isTaken = flock(number, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK

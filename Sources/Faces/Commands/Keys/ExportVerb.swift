@@ -24,7 +24,10 @@ struct Export: ParsableCommand, TakesBytes {
 
     func run() throws {
         var export = ExportRun(client: try connection.client(), prefix: prefix.rawBytes)
-        guard !OutputFile.isStandardOutput(file) else { return try export.run { Terminal.write($0) } }
+        if OutputFile.isStandardOutput(file) {
+            FilePermissions.closeToOthers(descriptor: STDOUT_FILENO)
+            return try export.run { Terminal.write($0) }
+        }
         let purpose = "cannot write \(Terminal.printable(file.rawBytes))"
         var output = try system(purpose) { () throws(SystemError) in try OutputFile(file) }
         try export.run { bytes throws(CommandFailure) in

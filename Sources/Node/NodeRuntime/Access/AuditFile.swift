@@ -77,38 +77,60 @@ final class AuditFile: Sendable {
     }
 }
 
-/// The file as it is open now.
+/// The open file. Another program may truncate or rename it at any time, so its size is never cached.
 private struct OpenAuditFile: ~Copyable {
     let file: Descriptor
-    private let inode: ino_t
-    /// How far whole lines go.
-    var size: Int64
 
     init(_ path: String) throws(SystemError) {
         // A pipe that nobody reads must not hold up the node's start.
-        let file = Descriptor(
-            owning: try attempt("open") {
-                Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
-            })
+        let flags = O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
+        let mode = FilePermissions.forFile(at: path)
+        let file = Descriptor(owning: try attempt("open") { Glibc.open(path, flags, mode) })
         let number = file.number
         var status = stat()
         try attempt("fstat") { fstat(number, &status) }
         guard status.st_mode & S_IFMT == S_IFREG else { throw SystemError(code: EINVAL, call: "open") }
         guard try file.lock() else { throw SystemError(code: EBUSY, call: "flock") }
-        var size = Int64(status.st_size)
+        // logrotate may have created it.
+        FilePermissions.closeToOthers(descriptor: number)
         // What a process wrote last that was killed meanwhile may be half a line.
-        if size > 0, try file.read(at: size - 1, count: 1) != [10] {
-            try file.write([10], at: size)
-            size += 1
+        let size = Int64(status.st_size)
+        if size > 0, let last = try file.read(at: size - 1, count: 1).first, last != 10 {
+            try attempt("write") { Glibc.write(number, "\n", 1) }
         }
-        (inode, self.size) = (status.st_ino, size)
         self.file = file
     }
 
-    /// Whether the path still leads to it as it was written: it may have been moved or truncated.
-    func isAt(_ path: String) -> Bool {
+    private var status: stat {
         var status = stat()
-        return stat(path, &status) == 0 && status.st_ino == inode && Int64(status.st_size) == size
+        fstat(file.number, &status)
+        return status
+    }
+
+    var size: Int { Int(status.st_size) }
+    var isDeleted: Bool { status.st_nlink == 0 }
+
+    /// Whether the path still leads to this file.
+    func isAt(_ path: String) -> Bool {
+        var named = stat()
+        let open = status
+        return stat(path, &named) == 0 && (named.st_dev, named.st_ino) == (open.st_dev, open.st_ino)
+    }
+
+    /// Appends all of the lines or none, so that half a line never precedes a later one.
+    func append(_ lines: [UInt8]) throws(SystemError) {
+        let number = file.number
+        var written = 0
+        do throws(SystemError) {
+            while written < lines.count {
+                written += try attempt("write") { [written] in
+                    lines[written...].withUnsafeBytes { Glibc.write(number, $0.baseAddress, $0.count) }
+                }
+            }
+        } catch {
+            if written > 0 { try? file.resize(to: Int64(max(0, size - written))) }
+            throw error
+        }
     }
 }
 
@@ -163,10 +185,7 @@ private struct AuditWriter: ~Copyable {
 
     private mutating func reopen() {
         do throws(SystemError) {
-            if file?.isAt(log.path) != true {
-                file = nil
-                file = try OpenAuditFile(log.path)
-            }
+            try followPath()
             report(.notice("SIGHUP: reopened the audit log \(log.path)"))
         } catch {
             report(.warning("SIGHUP: cannot reopen the audit log \(log.path): \(error.reason)"))
@@ -189,23 +208,35 @@ private struct AuditWriter: ~Copyable {
             }
             hasFailed = false
         } catch {
-            // Half a line must not stay behind a later one.
-            if let size = file?.size { try? file?.file.resize(to: size) }
             queue.lost.add(lineCount, ordering: .relaxed)
             if !hasFailed { report(.warning("who asks for what is not written to \(log.path): \(error)")) }
             hasFailed = true
         }
     }
 
+    /// Opens the path again if the file was renamed or deleted. After an error the old file stays open.
+    private mutating func followPath() throws(SystemError) {
+        guard file?.isAt(log.path) != true else { return }
+        let opened = try OpenAuditFile(log.path)
+        file = consume opened
+    }
+
     private mutating func append() throws(SystemError) {
-        if file?.isAt(log.path) != true { file = nil }
-        if let size = file?.size, size > 0, Int(size) + lines.count > log.bytes {
+        do throws(SystemError) {
+            try followPath()
+        } catch {
+            // The node may lack permission to create the file. Until logrotate has, the renamed one serves.
+            guard file?.isDeleted == false, let size = file?.size, size + lines.count <= log.bytes else {
+                if file?.isDeleted == true { file = nil }
+                throw error
+            }
+        }
+        if let size = file?.size, size > 0, size + lines.count > log.bytes {
             file = nil
             try shift()
+            try followPath()
         }
-        if file == nil { file = try OpenAuditFile(log.path) }
-        try file?.file.write(lines, at: file?.size ?? 0)
-        file?.size += Int64(lines.count)
+        try file?.append(lines)
     }
 
     /// Gives the files their next numbers; the oldest is written over.

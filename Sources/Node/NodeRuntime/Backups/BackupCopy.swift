@@ -48,6 +48,7 @@ struct BackupCopy: ~Copyable {
             // Credentials that may only write still allow backups.
             retentionFailure = error.description
         }
+        place.closeToOthers()
         place.removeUnfinished { BackupFileName($0).map(job.isAbandoned) ?? false }
         var own = present.filter(job.owner.owns)
         let name = job.owner.name(

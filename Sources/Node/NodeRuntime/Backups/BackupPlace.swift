@@ -13,10 +13,17 @@ protocol BackupPlace: AnyObject {
     func remove(_ name: String) throws
     /// Deletes, as far as possible, what interrupted writes of the chosen files have left.
     func removeUnfinished(where isChosen: (String) -> Bool)
+    /// Closes to other users the backups that earlier releases left readable.
+    func closeToOthers()
     /// The free space in bytes; nil if there is no known limit.
     var freeBytes: Int? { get }
     /// The bytes that deleting a file would add to ``freeBytes``.
     func size(of name: String) -> Int
+}
+
+extension BackupPlace {
+    /// Only a directory has file permissions.
+    func closeToOthers() {}
 }
 
 /// A directory.
@@ -68,6 +75,12 @@ final class BackupFolder: BackupPlace {
     func removeUnfinished(where isChosen: (String) -> Bool) {
         for name in (try? list()) ?? [] where name.hasSuffix(Self.unfinished) {
             if isChosen(String(name.dropLast(Self.unfinished.count))) { try? remove(name) }
+        }
+    }
+
+    func closeToOthers() {
+        for name in (try? list()) ?? [] where name.hasSuffix(".parley") || name.hasSuffix(".changes") {
+            FilePermissions.closeToOthers("\(path)/\(name)")
         }
     }
 

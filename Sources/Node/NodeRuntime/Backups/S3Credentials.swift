@@ -1,6 +1,7 @@
 // Credentials for a bucket, from the variables and the file that Amazon's own tools read.
 import Glibc
 import Platform
+import Primitives
 
 struct S3Credentials: Equatable, Sendable {
     let key, secret: String
@@ -11,19 +12,13 @@ struct S3Credentials: Equatable, Sendable {
 extension S3Credentials {
     /// Reads one profile of a shared credentials file; nil if it lacks the key or the secret.
     init?(file bytes: [UInt8], profile: String) {
-        func trimmed(_ text: Substring) -> String {
-            let start = text.drop(while: \.isWhitespace)
-            return String(start.dropLast(start.reversed().prefix(while: \.isWhitespace).count))
-        }
-        let text = String(
-            decoding: bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0), as: UTF8.self)
         var (values, isInProfile) = ([String: String](), false)
-        for line in text.split(whereSeparator: \.isNewline).map(trimmed) {
+        for line in secretText(bytes).split(whereSeparator: \.isNewline).map({ $0.trimmingWhitespace() }) {
             if line.hasPrefix("[") {
-                isInProfile = trimmed(line.dropFirst().prefix { $0 != "]" }) == profile
+                isInProfile = line.dropFirst().prefix { $0 != "]" }.trimmingWhitespace() == profile
             } else if isInProfile, let equals = line.firstIndex(of: "=") {
-                let value = trimmed(line[equals...].dropFirst())
-                values[trimmed(line[..<equals]).lowercased()] = value.isEmpty ? nil : value
+                let value = line[equals...].dropFirst().trimmingWhitespace()
+                values[line[..<equals].trimmingWhitespace().lowercased()] = value.isEmpty ? nil : value
             }
         }
         guard let key = values["aws_access_key_id"], let secret = values["aws_secret_access_key"] else {

@@ -10,7 +10,7 @@ public struct PosixDisk: Disk, Sendable {
     /// Makes the disk.
     public init() {}
 
-    /// Creates or empties a file (`open`, mode 0644).
+    /// Creates or empties a file (`open`) that other users cannot read.
     public func create(_ path: String) throws(DiskError) -> DiskFile {
         try opened(.create, path, O_RDWR | O_CREAT | O_TRUNC)
     }
@@ -124,9 +124,9 @@ public struct PosixDisk: Disk, Sendable {
         }
     }
 
-    /// Makes a folder (`mkdir`, mode 0755).
+    /// Makes a folder (`mkdir`) that other users cannot enter.
     public func createDirectory(_ path: String) throws(DiskError) {
-        guard mkdir(path, 0o755) != 0, errno != EEXIST else { return }
+        guard mkdir(path, FilePermissions.forDirectory(at: path)) != 0, errno != EEXIST else { return }
         throw DiskError(.create, path, code: errno)
     }
 
@@ -146,8 +146,9 @@ public struct PosixDisk: Disk, Sendable {
     private func opened(
         _ operation: DiskError.Operation, _ path: String, _ flags: Int32
     ) throws(DiskError) -> DiskFile {
+        let mode = flags & O_CREAT == 0 ? 0 : FilePermissions.forFile(at: path)
         while true {
-            let number = Glibc.open(path, flags | O_CLOEXEC, 0o644)
+            let number = Glibc.open(path, flags | O_CLOEXEC, mode)
             if number >= 0 { return DiskFile(number: number, path: path) }
             if errno != EINTR { throw DiskError(operation, path, code: errno) }
         }

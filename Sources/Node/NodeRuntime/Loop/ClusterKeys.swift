@@ -1,6 +1,7 @@
 import Glibc
 public import Links
 import Platform
+import Primitives
 
 /// One is in use, and the others are while it is changed.
 private let mostKeys = 8
@@ -24,7 +25,7 @@ public func readClusterKeys(_ path: String) throws(StartError) -> [SharedKey] {
     } catch {
         throw .usage("--cluster-key-file: cannot read \(path): \(error.reason)")
     }
-    let parts = String(decoding: text[..<length], as: UTF8.self).split(whereSeparator: \.isWhitespace)
+    let parts = secretText(Array(text[..<length])).split(whereSeparator: \.isWhitespace)
     let keys = parts.compactMap { SharedKey(hexadecimal: $0) }
     guard keys.count == parts.count, (1...mostKeys).contains(keys.count) else {
         throw .usage(

@@ -1,0 +1,30 @@
+import Platform
+
+/// The node's entries in a data directory. An earlier release or a copy may have left them world-readable.
+private let ownNames: Set = [
+    "identity", "identity.new", "identity.tmp", "standing", "lock", "reserve", "joining", "joining.parley",
+    "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
+]
+
+/// Closes an existing data directory to other users. Returns a warning if stored data stays readable.
+///
+/// Files that are not the node's keep their permissions, and so does a directory that offers such files to
+/// other users: the data directory may be a home directory or the root of a shared volume.
+public func closeDataDirectory(_ directory: String) -> String? {
+    let names = (try? Files.list(directory)) ?? []
+    let own = names.contains("identity") ? names.filter(ownNames.contains) : []
+    var open: [String] = []
+    for name in own {
+        let path = "\(directory)/\(name)"
+        let children = ((try? Files.list(path)) ?? []).map { "\(path)/\($0)" }
+        for path in [path] + children { FilePermissions.closeToOthers(path) }
+        if FilePermissions.isOpenToOthers(path) { open += children.filter(FilePermissions.isOpenToOthers) }
+    }
+    let isShared = names.contains { name in
+        !own.contains(name) && name != "lost+found" && FilePermissions.isOpenToOthers("\(directory)/\(name)")
+    }
+    if !isShared { FilePermissions.closeToOthers(directory) }
+    guard let example = open.first, FilePermissions.isOpenToOthers(directory) else { return nil }
+    return "other users can read \(example), and this node cannot change that: as its owner, run "
+        + "chmod -R o-rwx \(directory)"
+}
