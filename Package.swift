@@ -127,7 +127,7 @@ let package = Package(
                 "CPage", "WatchForms", "Store",
             ], pure),
         target("Faces/ParleyClient", ["Primitives", "JSON", "Curl"]),
-        target("Faces/Console", ["Primitives", "Platform", "ParleyClient", arguments]),
+        target("Faces/Console", ["Primitives", "JSON", "Platform", "ParleyClient", arguments]),
         target(
             "Faces/Bench",
             ["Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", arguments]),

@@ -182,7 +182,7 @@ private func serve(
         #expect(TimeSpan(argument: text)?.span == Instant.Span(nanoseconds: nanoseconds))
     }
 
-    @Test(arguments: ["", "ms", "-1s", "1 s", "1d", "1e3s", ".5", "1.2.3", "9999999999999h", "nan", "٣s"])
+    @Test(arguments: ["", "ms", "-1s", "1 s", "1y", "1e3s", ".5", "1.2.3", "9999999999999h", "nan", "٣s"])
     func `what is no length of time is refused`(text: String) {
         #expect(TimeSpan(argument: text) == nil)
     }
@@ -191,7 +191,7 @@ private func serve(
         #expect(ByteSize(argument: "4096")?.bytes == 4096)
         #expect(ByteSize(argument: "64MiB")?.bytes == 64 << 20)
         #expect(ByteSize(argument: "2G")?.bytes == 2 << 30)
-        for text in ["", "MiB", "-1", "1.5M", "99999999999999999G", "1TB"] {
+        for text in ["", "MiB", "-1", "1.5", "99999999999999999G", "1XB"] {
             #expect(ByteSize(argument: text) == nil, "\(text)")
         }
     }

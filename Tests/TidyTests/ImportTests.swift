@@ -46,7 +46,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
     [
         "Console": (
-            ["Primitives", "Platform", "ParleyClient", "ArgumentParser"], ["Glibc", "Synchronization"]
+            ["Primitives", "JSON", "Platform", "ParleyClient", "ArgumentParser"],
+            ["Glibc", "Synchronization"]
         )
     ],
     [

@@ -10,14 +10,26 @@ import Primitives
 /// change that.
 package protocol TakesBytes {}
 
+/// A command with a log of its own, where warnings about its settings belong.
+package protocol LogsWarnings {
+    /// Runs the command. It removes the warnings that it has logged; the others are printed when it ends.
+    func run(warnings: inout [String]) throws
+}
+
 package enum Program {
     /// Runs the command that this process was started with, and ends the process. If the exit code is a
-    /// verdict it is worked for also when nobody reads the output any more.
-    package static func main(_ root: any ParsableCommand.Type, isVerdict: Bool = false) -> Never {
+    /// verdict it is worked for also when nobody reads the output any more. With `node`, the command
+    /// whose options are also environment variables, unknown variables are reported.
+    package static func main(
+        _ root: any ParsableCommand.Type, node: (any ParsableCommand.Type)? = nil, isVerdict: Bool = false
+    ) -> Never {
         Terminal.outlivesReaders = isVerdict
         SignalSource.ignoreBrokenPipes()
+        let warnings = node.map { node in
+            KnownVariables.warnings(for: Spawn.inheritedEnvironment()) { CommandOption.all(of: node) }
+        }
         let code = run(
-            root, arguments,
+            root, arguments, warnings: warnings ?? [],
             output: { Terminal.write($0, to: STDOUT_FILENO) },
             errors: { Terminal.write($0, to: STDERR_FILENO) })
         exit(code)
@@ -34,17 +46,28 @@ package enum Program {
 
     /// Parses and runs one command line, and answers the exit code.
     package static func run(
-        _ root: any ParsableCommand.Type, _ arguments: [String], output: (String) -> Void,
-        errors: (String) -> Void
+        _ root: any ParsableCommand.Type, _ arguments: [String], warnings: [String] = [],
+        output: (String) -> Void, errors: (String) -> Void
     ) -> Int32 {
         do {
             var command = try root.parseAsRoot(arguments)
+            let repeated = RepeatedOptions(arguments) { CommandOption.all(of: type(of: command)) }
+            if repeated.arguments != arguments { command = try root.parseAsRoot(repeated.arguments) }
             // What comes after -- is for another program.
             let own = arguments.prefix { $0 != "--" }
             if !(command is any TakesBytes), let word = own.first(where: { !$0.isText }) {
                 throw CommandFailure.usage("\"\(Terminal.printable(word.rawBytes))\" is not UTF-8")
             }
-            try command.run()
+            // A hidden command is started by another one, which has warned already.
+            var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated.warnings : []
+            func printWarnings() { for text in warnings { errors("parley: warning: \(text)\n") } }
+            if let command = command as? any LogsWarnings {
+                defer { printWarnings() }
+                try command.run(warnings: &warnings)
+            } else {
+                printWarnings()
+                try command.run()
+            }
             return 0
         } catch let failure as CommandFailure {
             errors("parley: \(failure.message)\n")

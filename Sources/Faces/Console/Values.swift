@@ -6,22 +6,17 @@ package import ParleyClient
 import Platform
 package import Primitives
 
-/// A length of time as people write it: `250ms`, `30s`, `5m`, `1h`, `1.5s`; a bare number means seconds.
+/// A duration such as `250ms`, `1.5s`, `1h30m` or `30d`; a bare number means seconds.
 package struct TimeSpan: ExpressibleByArgument, Equatable {
     package var span: Instant.Span
 
     package init(_ span: Instant.Span) { self.span = span }
 
     package init?(argument: String) {
-        let units: [(suffix: String, nanoseconds: Double)] = [
-            ("ms", 1e6), ("us", 1e3), ("µs", 1e3), ("s", 1e9), ("m", 6e10), ("h", 3.6e12), ("", 1e9),
-        ]
-        guard let unit = units.first(where: { argument.hasSuffix($0.suffix) }) else { return nil }
-        let digits = argument.dropLast(unit.suffix.count)
-        guard let first = digits.first, first.isNumber, digits.allSatisfy({ $0.isNumber || $0 == "." }),
-            let number = Double(digits), number * unit.nanoseconds <= 1e18
+        guard let span = Instant.Span(parsing: Array(argument.utf8)),
+            span.nanoseconds <= 1_000_000_000_000_000_000
         else { return nil }
-        span = Instant.Span(nanoseconds: Int64((number * unit.nanoseconds).rounded()))
+        self.span = span
     }
 
     /// The shortest exact form.
@@ -43,23 +38,15 @@ package func readable(_ milliseconds: Double) -> String {
     }
 }
 
-/// A number of bytes as people write it: `4096`, `64KiB`, `64MiB`, `1GiB` (also `K`, `M`, `G`: powers of
-/// 1024).
+/// A number of bytes such as `4096`, `64MiB`, `1Gi` or `512MB`.
 package struct ByteSize: ExpressibleByArgument, Equatable {
     package var bytes: Int
 
     package init(_ bytes: Int) { self.bytes = bytes }
 
     package init?(argument: String) {
-        let units: [(suffix: String, shift: Int)] = [
-            ("KiB", 10), ("MiB", 20), ("GiB", 30), ("K", 10), ("M", 20), ("G", 30), ("", 0),
-        ]
-        guard let unit = units.first(where: { argument.hasSuffix($0.suffix) }) else { return nil }
-        let digits = argument.dropLast(unit.suffix.count)
-        guard digits.utf8.allSatisfy({ (48...57).contains($0) }), let number = Int(digits),
-            number <= Int.max >> unit.shift
-        else { return nil }
-        bytes = number << unit.shift
+        guard let bytes = parseByteCount(Array(argument.utf8)) else { return nil }
+        self.bytes = bytes
     }
 
     /// The form with the largest unit that leaves a whole number.
@@ -87,6 +74,9 @@ package struct Environment: Sendable {
         lookUp(name).flatMap { $0.isEmpty ? nil : $0 }
     }
 
+    /// A variable as it is set, even if it is empty.
+    package func verbatim(_ name: String) -> String? { lookUp(name) }
+
     /// The same without some variables.
     package func without(_ names: String...) -> Environment {
         Environment { [lookUp] name in names.contains(name) ? nil : lookUp(name) }
@@ -99,12 +89,32 @@ package struct Environment: Sendable {
     ) throws(CommandFailure) -> Value? {
         if let flag { return flag }
         guard let text = self[name] else { return nil }
-        guard let value = Value(argument: text) else {
-            let choices = Value.allValueStrings
-            let hint = choices.isEmpty ? "" : "; it may be \(choices.joined(separator: ", "))"
-            throw .usage("the value \"\(text)\" of the environment variable \(name) makes no sense\(hint)")
+        guard let value = Value(argument: text) ?? Value(argument: text.trimmingWhitespace()) else {
+            throw Self.invalid(name, text, expected: Self.expectedForm(of: Value.self))
         }
         return value
+    }
+
+    /// Whether a flag is given, or else its variable is true. Every boolean setting is read with this.
+    package func flag(_ isGiven: Bool, _ name: String) throws(CommandFailure) -> Bool {
+        guard !isGiven, let text = self[name] else { return isGiven }
+        switch text.trimmingWhitespace().lowercased() {
+        case "true", "1", "yes", "on": return true
+        case "false", "0", "no", "off": return false
+        default: throw Self.invalid(name, text, expected: "true or false (also 1, 0, yes, no, on, off)")
+        }
+    }
+
+    private static func expectedForm(of type: any ExpressibleByArgument.Type) -> String? {
+        if type == TimeSpan.self { return "a duration such as 250ms, 30s, 1h30m or 30d" }
+        if type == ByteSize.self { return "a size such as 64MiB, 1Gi or 512MB" }
+        return type.allValueStrings.isEmpty ? nil : "one of " + type.allValueStrings.joined(separator: ", ")
+    }
+
+    private static func invalid(_ name: String, _ text: String, expected: String?) -> CommandFailure {
+        .usage(
+            "the value \"\(Terminal.printable(Array(text.utf8)))\" of the environment variable \(name) "
+                + "makes no sense" + (expected.map { "; expected \($0)" } ?? ""))
     }
 
     /// The nodes that a flag names, or else the environment, or one on this machine; with the token that a
@@ -123,12 +133,12 @@ package struct Environment: Sendable {
     private func token(_ file: String?) throws(CommandFailure) -> String? {
         let text: String
         if file == nil, let token = self["PARLEY_TOKEN"] {
-            text = token
+            text = secretText(Array(token.utf8))
         } else if let file = file ?? self["PARLEY_TOKEN_FILE"] {
             do throws(SystemError) {
                 let input = try openInput(file)
                 let bytes = try Terminal.readAll(input.number, limit: 4_096) ?? []
-                text = String(decoding: bytes.filter { $0 != 10 && $0 != 13 }, as: UTF8.self)
+                text = secretText(bytes).filter { !$0.isNewline }
             } catch { throw CommandFailure("can't read the token in \(file)", error) }
         } else {
             return nil
@@ -142,6 +152,8 @@ package struct Environment: Sendable {
     /// Values separated by commas, from the flags or else from the variable.
     package func list(_ flags: [String], _ name: String) -> [String] {
         let texts = flags.isEmpty ? [self[name] ?? ""] : flags
-        return texts.flatMap { $0.split(separator: ",") }.map(String.init)
+        return texts.flatMap { $0.split(separator: ",") }.map { $0.trimmingWhitespace() }.filter {
+            !$0.isEmpty
+        }
     }
 }

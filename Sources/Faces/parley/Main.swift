@@ -46,6 +46,6 @@ enum Main {
     static func main() {
         // Before the arguments are parsed, which takes long enough for a signal to arrive.
         if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
-        Program.main(Parley.self)
+        Program.main(Parley.self, node: Serve.self)
     }
 }

@@ -8,12 +8,13 @@ import Primitives
 public import Telemetry
 
 /// Runs one node until it is told to stop.
-struct Serve: ParsableCommand {
+struct Serve: ParsableCommand, LogsWarnings {
     static let configuration = CommandConfiguration(
         abstract: "Run one node in the foreground.",
         discussion: """
             Every option can also be given as an environment variable, PARLEY_ and its \
-            name in capitals (--data-dir is PARLEY_DATA_DIR); options win.
+            name in capitals (--data-dir is PARLEY_DATA_DIR); options win. The variable of a \
+            flag is true or false. An empty variable counts as not set.
 
             SIGTERM or Ctrl-C stops the node: it hands over leadership, finishes what is \
             under way and exits with 0. A node that can not start, or can not go on, says \
@@ -210,18 +211,23 @@ struct Serve: ParsableCommand {
         var exitWithStdin = false
     }
 
-    func run() throws {
+    func run(warnings: inout [String]) throws {
         let environment = Environment.process
+        warnings += self.warnings(environment)
         let configuration = try configuration(environment)
         let level = Logger.Level(rawValue: configuration.logLevel) ?? .info
-        let format = try environment.value(logging.logFormat, "PARLEY_LOG_FORMAT") ?? .text
+        let (format, exitsWithStdin) = try logging.processSettings(environment)
         let lines = try system("cannot write a log") { () throws(SystemError) in
             try startLogging(node: configuration.name, format: format, level: level)
         }
-        if logging.exitWithStdin || environment["PARLEY_EXIT_WITH_STDIN"] != nil {
-            try Lifeline.watchStandardInput()
-        }
+        if exitsWithStdin { try Lifeline.watchStandardInput() }
         let log = Logger(label: "parley")
+        if let warning = closeDataDirectory(configuration.dataDirectory) { warnings.append(warning) }
+        // At every log level: an ignored setting may leave the node unprotected.
+        var unfiltered = log
+        unfiltered.logLevel = .warning
+        for text in warnings { unfiltered.info(.warning(text)) }
+        warnings = []
         configuration.tls?.showToOtherNodes()
         do {
             let exit = try runNode(configuration) { [joining] urls, replaced in
@@ -245,8 +251,19 @@ struct Serve: ParsableCommand {
     }
 }
 
-extension Logger.Level: @retroactive ExpressibleByArgument {}
-extension LogFormat: ExpressibleByArgument {}
+extension Logger.Level: @retroactive ExpressibleByArgument {
+    /// Accepts any case, and the names that other programs use.
+    public init?(argument: String) {
+        let name = argument.lowercased()
+        let aliases = ["warn": "warning", "err": "error", "crit": "critical", "fatal": "critical"]
+        self.init(rawValue: aliases[name] ?? name)
+    }
+}
+
+extension LogFormat: ExpressibleByArgument {
+    /// Accepts any case.
+    public init?(argument: String) { self.init(rawValue: argument.lowercased()) }
+}
 
 extension Logger {
     /// Logs what happened to a node. `parley dev` reads these lines, so the metadata are part of an

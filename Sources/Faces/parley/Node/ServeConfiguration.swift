@@ -9,6 +9,7 @@ import ParleyClient
 import Platform
 import Primitives
 import TLS
+import Telemetry
 
 extension Serve.Identity {
     /// Who the node is and to whom it belongs, as the flags and the environment say.
@@ -100,6 +101,16 @@ extension Serve.Encryption {
 }
 
 extension Serve.LogSettings {
+    /// The settings that concern the process and not the node.
+    func processSettings(
+        _ environment: Environment
+    ) throws(CommandFailure) -> (format: LogFormat, exitsWithStdin: Bool) {
+        (
+            try environment.value(logFormat, "PARLEY_LOG_FORMAT") ?? .text,
+            try environment.flag(exitWithStdin, "PARLEY_EXIT_WITH_STDIN")
+        )
+    }
+
     /// Where it is written who asks for what; nil: nowhere.
     fileprivate func audit(_ environment: Environment) throws(CommandFailure) -> AuditLog? {
         let size = try environment.value(auditLogSize, "PARLEY_AUDIT_LOG_SIZE")
@@ -131,8 +142,7 @@ extension Serve {
             environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
         configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
         configuration.tls = files
-        configuration.allowsInsecure =
-            encryption.allowInsecure || environment["PARLEY_ALLOW_INSECURE"] != nil
+        configuration.allowsInsecure = try environment.flag(encryption.allowInsecure, "PARLEY_ALLOW_INSECURE")
         let heartbeat = try span(
             environment, timing.heartbeatInterval, "--heartbeat-interval", .milliseconds(100))
         let election = try span(environment, timing.electionTimeout, "--election-timeout", .milliseconds(500))
@@ -154,11 +164,13 @@ extension Serve {
                 throw .usage("--backup-keep \(count): it must be from 1 to 100000")
             }
             configuration.keptBackups = try working { () throws(StartError) in
-                try KeptBackups(to: place, every: interval, count: count) { environment[$0] }
+                try KeptBackups(to: place, every: interval, count: count) {
+                    environment[$0]?.trimmingWhitespace()
+                }
             }
         }
         configuration.auditLog = try logging.audit(environment)
-        configuration.enablesFaults = logging.enableFaults || environment["PARLEY_ENABLE_FAULTS"] != nil
+        configuration.enablesFaults = try environment.flag(logging.enableFaults, "PARLEY_ENABLE_FAULTS")
         if let size = try environment.value(timing.snapshotLogSize, "PARLEY_SNAPSHOT_LOG_SIZE") {
             guard size.bytes >= 1 << 20 else { throw .usage("--snapshot-log-size must be at least 1MiB") }
             configuration.checkpointLogBytes = size.bytes
@@ -180,7 +192,7 @@ extension Serve {
     static func members(_ text: String) throws(CommandFailure) -> [(name: String, url: String)] {
         var members: [(name: String, url: String)] = []
         for part in text.split(separator: ",") {
-            let pair = part.split(separator: "=", maxSplits: 1).map(String.init)
+            let pair = part.split(separator: "=", maxSplits: 1).map { $0.trimmingWhitespace() }
             guard pair.count == 2, isNodeName(pair[0]), let endpoint = Endpoint(pair[1]) else {
                 throw .usage("--cluster: \"\(part)\" is not of the form name=http://host:port")
             }

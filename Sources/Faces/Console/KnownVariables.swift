@@ -1,0 +1,70 @@
+// Finds misspelt environment variables, which would otherwise be ignored.
+
+import Primitives
+
+/// The `PARLEY_*` variables that mean something. Those of a node follow from its options.
+package enum KnownVariables {
+    /// Settings of client commands.
+    private static let client = [
+        "PARLEY_ENDPOINTS", "PARLEY_TIMEOUT", "PARLEY_TOKEN", "PARLEY_AUTH_TOKEN", "PARLEY_TOKEN_FILE",
+        "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY",
+    ]
+
+    /// What Parley gives to the commands that it runs, and what its tests set.
+    private static let inherited: Set = [
+        "PARLEY_LOCK", "PARLEY_ELECTION", "PARLEY_SEMAPHORE", "PARLEY_FENCE", "PARLEY_FENCING_TOKEN",
+        "PARLEY_LEASE", "PARLEY_EVENT", "PARLEY_KEY", "PARLEY_REVISION", "PARLEY_JOB", "PARLEY_PART",
+        "PARLEY_TASK_ID", "PARLEY_TASK_KIND", "PARLEY_TASK_ATTEMPT", "PARLEY_TASK_MAX_ATTEMPTS",
+        "PARLEY_TASK_TOKEN", "PARLEY_AUTH_INHERITED", "PARLEY_RUN", "PARLEY_BIN", "PARLEY_PLANT",
+    ]
+
+    private static let prefix = "PARLEY_"
+
+    /// Returns a warning for each unknown variable among the `NAME=value` lines. Values may be secrets, and
+    /// are not shown. `nodeOptions` is called only if there are variables that no client knows.
+    package static func warnings(for lines: [String], nodeOptions: () -> [CommandOption]) -> [String] {
+        let candidates = lines.compactMap { line -> String? in
+            guard line.prefix(6).uppercased() == "PARLEY" else { return nil }
+            let name = String(line.prefix { $0 != "=" })
+            let isKnown = client.contains(name) || inherited.contains(name)
+            return isKnown || isServiceLink(name, value: line.dropFirst(name.count + 1)) ? nil : name
+        }
+        guard !candidates.isEmpty else { return [] }
+        let settings = nodeOptions().map(\.variable) + client
+        return candidates.sorted().filter { !settings.contains($0) }.compactMap { name in
+            let normalized = String(name.uppercased().map { "-. ".contains($0) ? "_" : $0 })
+            guard normalized.hasPrefix(prefix) else { return nil }
+            let meant = suggestion(for: normalized, among: settings)
+            // `parley_dir` is more likely a variable of a script.
+            guard meant != nil || name.hasPrefix(prefix) else { return nil }
+            return "the environment variable \(Terminal.printable(Array(name.utf8))) is unknown and ignored"
+                + (meant.map { "; did you mean \($0)?" } ?? "")
+        }
+    }
+
+    private static func suggestion(for name: String, among settings: [String]) -> String? {
+        let words = name.split(separator: "_").dropFirst()
+        if words == ["PORT"] { return "PARLEY_LISTEN" }
+        // The same words, or one more or fewer: PARLEY_CLUSTER_KEY, PARLEY_TLS_CERT_FILE.
+        let similar = settings.filter { setting in
+            let other = setting.split(separator: "_").dropFirst()
+            return Set(other) == Set(words.filter { $0 != "FILE" && $0 != "PATH" }) || other == words
+                || words.count > 1 && other.count == words.count + 1 && words.allSatisfy(other.contains)
+        }
+        if let shortest = similar.min(by: { $0.count < $1.count }) { return shortest }
+        let names = settings.map { String($0.dropFirst(prefix.count)) }
+        return nearest(to: String(name.dropFirst(prefix.count)), among: names).map { prefix + $0 }
+    }
+
+    /// Whether Kubernetes sets this variable for a Service named `parley` or `parley-…`.
+    private static func isServiceLink(_ name: String, value: Substring) -> Bool {
+        let words = name.split(separator: "_")
+        if words.last == "PORT", ["tcp://", "udp://", "sctp://"].contains(where: value.hasPrefix) {
+            return true
+        }
+        return zip(words, words.dropFirst()).contains { first, second in
+            first == "SERVICE" && (second == "HOST" || second == "PORT")
+                || first == "PORT" && UInt16(second) != nil
+        }
+    }
+}
