@@ -75,7 +75,7 @@ package enum Terminal {
     package static var isInteractive: Bool { isatty(STDOUT_FILENO) == 1 }
 
     /// A line that nobody is to see: from a terminal, which does not show it, or from standard input.
-    package static func readSecret(_ prompt: String) throws(CommandFailure) -> String {
+    package static func readSecret(_ prompt: String) throws(CommandFailure) -> Password {
         var settings = termios()
         let isTyped = tcgetattr(STDIN_FILENO, &settings) == 0
         if isTyped {
@@ -99,10 +99,7 @@ package enum Terminal {
             if count == 0 || byte == 10 { break }
             line.append(byte)
         }
-        guard let text = String(validating: line, as: UTF8.self), !text.isEmpty else {
-            throw .usage("there is no password on standard input")
-        }
-        return text
+        return try Password(line: line)
     }
 
     /// All of a descriptor, to its end, up to `limit` bytes; nil if there is more.

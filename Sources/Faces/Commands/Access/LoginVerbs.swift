@@ -33,13 +33,22 @@ struct LoginVerb: ParsableCommand {
         others.tokenFile = nil
         var client = try others.client(environment.without("PARLEY_TOKEN", "PARLEY_TOKEN_FILE"))
         let password = try Terminal.readSecret("Password of \(user)")
-        let json = object { json in
-            json.field("user", user)
-            json.field("password", password)
-            if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
+        func logIn(_ password: String) throws(ClientError) -> Answer {
+            let json = object { json in
+                json.field("user", user)
+                json.field("password", password)
+                if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
+            }
+            return try client.succeed(.json("POST", "/auth/login", json))
         }
         let answer = try calling { () throws(ClientError) in
-            try client.succeed(.json("POST", "/auth/login", json))
+            do throws(ClientError) {
+                return try logIn(password.text)
+            } catch {
+                guard case .refused(let problem) = error, problem.status == 401, let old = password.verbatim
+                else { throw error }
+                return try logIn(old)
+            }
         }
         try keep(answer, file, connection)
     }
@@ -96,7 +105,7 @@ struct AuthVerb: ParsableCommand {
             let secret = password ? try Terminal.readSecret("Password of \(user)") : nil
             let json = object { json in
                 json.field("user", user)
-                if let secret { json.field("password", secret) }
+                if let secret { json.field("password", secret.text) }
             }
             let answer = try calling { () throws(ClientError) in
                 try client.succeed(.json("POST", "/auth/bootstrap", json))

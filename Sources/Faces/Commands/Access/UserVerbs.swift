@@ -53,7 +53,7 @@ struct UserVerb: ParsableCommand {
             }
             let secret = password ? try Terminal.readSecret("New password of \(name)") : nil
             let json = object { json in
-                if let secret { json.field("password", secret) }
+                if let secret { json.field("password", secret.text) }
                 if noRoles || !roles.isEmpty { json.texts("roles", roles) }
             }
             try show(.json("PUT", Call.path("/auth/users", name), json), connection)

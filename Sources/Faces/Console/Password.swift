@@ -1,0 +1,23 @@
+/// A password from a line of standard input, which may be a file that was saved on Windows.
+package struct Password {
+    /// Without a byte order mark and a carriage return. Spaces are part of a password.
+    package let text: String
+    /// The line as it is, if that differs. Earlier releases set passwords in this form.
+    package let verbatim: String?
+
+    /// `line` does not include the line feed.
+    package init(line: [UInt8]) throws(CommandFailure) {
+        // A line feed byte may be half of a UTF-16 character, so the line may be incomplete.
+        guard !line.starts(with: [0xff, 0xfe]), !line.starts(with: [0xfe, 0xff]), !line.contains(0) else {
+            throw .usage("the password on standard input is UTF-16 or binary: save it as UTF-8")
+        }
+        var bytes = line.dropFirst(line.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0)
+        if bytes.last == 13 { bytes.removeLast() }
+        guard !bytes.isEmpty else { throw .usage("there is no password on standard input") }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw .usage("the password on standard input is not UTF-8")
+        }
+        self.text = text
+        verbatim = bytes.count == line.count ? nil : String(decoding: line, as: UTF8.self)
+    }
+}
