@@ -76,7 +76,8 @@ struct BenchCommand: ParsableCommand {
         @Option(help: ArgumentHelp("How long to run before that.", valueName: "time"))
         var warmUp = TimeSpan(.milliseconds(500))
         @Option(help: ArgumentHelp("How many keys.", valueName: "number")) var keys = 10_000
-        @Option(help: ArgumentHelp("How many bytes a value has.", valueName: "number")) var valueSize = 256
+        @Option(help: ArgumentHelp("How many bytes a value has.", valueName: "size"))
+        var valueSize = ByteSize(256)
         @Option(help: ArgumentHelp("How many keys a range has.", valueName: "number")) var range = 100
         @Option(help: ArgumentHelp("How many of 100 mixed requests are puts.", valueName: "number"))
         var writePercent = 10
@@ -94,7 +95,7 @@ struct BenchCommand: ParsableCommand {
             load.rate.map { $0 >= 0.1 && $0 <= 10_000_000 } ?? true, "--rate must be from 0.1 to 10000000")
         try check(load.duration.span >= .milliseconds(10), "--duration must be at least 10ms")
         try check((1...10_000_000).contains(load.keys), "--keys must be from 1 to 10000000")
-        try check((0...1_572_864).contains(load.valueSize), "--value-size must be from 0 to 1572864")
+        try check((0...1_572_864).contains(load.valueSize.bytes), "--value-size must be from 0 to 1572864")
         try check((1...10_000).contains(load.range), "--range must be from 1 to 10000")
         try check((0...100).contains(load.writePercent), "--write-percent must be from 0 to 100")
         try check(load.timeout.span > .zero, "--timeout must be more than nothing")
@@ -144,7 +145,7 @@ struct BenchCommand: ParsableCommand {
 
     private var workload: Workload {
         Workload(
-            dialect: target.etcd ? .etcd : .native, keys: load.keys, valueSize: load.valueSize,
+            dialect: target.etcd ? .etcd : .native, keys: load.keys, valueSize: load.valueSize.bytes,
             rangeSize: load.range, writePercent: load.writePercent, prefix: load.prefix, seed: load.seed)
     }
 

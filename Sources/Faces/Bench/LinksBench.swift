@@ -22,7 +22,7 @@ struct LinksBench: ParsableCommand {
             """)
 
     @Option(help: ArgumentHelp("fairLoss, perfect or fifo.", valueName: "rung")) var rung = "perfect"
-    @Option(help: ArgumentHelp("How many bytes a message has.", valueName: "number")) var size = 100
+    @Option(help: ArgumentHelp("How many bytes a message has.", valueName: "size")) var size = ByteSize(100)
     @Option(
         help: ArgumentHelp("Messages a second, at fixed times; else as many as go.", valueName: "number"))
     var rate: Double?
@@ -36,7 +36,8 @@ struct LinksBench: ParsableCommand {
 
     func validate() throws {
         try check(Self.rungs[rung] != nil, "--rung must be fairLoss, perfect or fifo")
-        try check((8...Link.longestMessage).contains(size), "--size must be from 8 to \(Link.longestMessage)")
+        try check(
+            (8...Link.longestMessage).contains(size.bytes), "--size must be from 8 to \(Link.longestMessage)")
         try check(rate.map { $0 >= 1 && $0 <= 10_000_000 } ?? true, "--rate must be from 1 to 10000000")
         try check(
             (.milliseconds(10)...(.seconds(600))).contains(duration.span),
@@ -49,7 +50,7 @@ struct LinksBench: ParsableCommand {
 
     func run() throws {
         let trial = LinkTrial(
-            rung: trialRung, size: size, rate: rate, duration: duration.span,
+            rung: trialRung, size: size.bytes, rate: rate, duration: duration.span,
             isSealed: sealed)
         let result: LinkTrial.Result
         do {

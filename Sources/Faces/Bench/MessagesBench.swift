@@ -32,7 +32,7 @@ struct MessagesBench: ParsableCommand {
     @Option(
         help: ArgumentHelp("Messages a second, at fixed times; else as many as go.", valueName: "number"))
     var rate: Double?
-    @Option(help: ArgumentHelp("How many bytes a message has.", valueName: "number")) var size = 100
+    @Option(help: ArgumentHelp("How many bytes a message has.", valueName: "size")) var size = ByteSize(100)
     @Option(help: ArgumentHelp("How many messages one request has at most.", valueName: "number"))
     var batch = 200
     @Option(help: ArgumentHelp("How long to send.", valueName: "time")) var duration = TimeSpan(.seconds(5))
@@ -44,7 +44,7 @@ struct MessagesBench: ParsableCommand {
 
     func validate() throws {
         let checks = [
-            ((20...60_000).contains(size), "--size must be from 20 to 60000"),
+            ((20...60_000).contains(size.bytes), "--size must be from 20 to 60000"),
             ((1...1_000).contains(batch), "--batch must be from 1 to 1000"),
             (rate.map { $0 >= 1 && $0 <= 1_000_000 } ?? true, "--rate must be from 1 to 1000000"),
             (
@@ -137,7 +137,7 @@ struct MessagesBench: ParsableCommand {
             let stamp = "\(since.nanoseconds) "
             writer.beginObject()
             writer.field("to", receiver)
-            writer.field("body", stamp + String(repeating: "x", count: max(0, size - stamp.utf8.count)))
+            writer.field("body", stamp + String(repeating: "x", count: max(0, size.bytes - stamp.utf8.count)))
             writer.endObject()
         }
         writer.endArray()
