@@ -38,11 +38,13 @@ def main():
             text += f" (default: {OF_UNIT[name]})"
         if "allValues" in option:
             text += f" (values: {', '.join(option['allValues'])})"
+        value = default(text)
         if option["kind"] == "flag":
-            text += " (1 turns it on)"
+            text += " (values: true, false)"
+            value = "false"
         print()
         print(textwrap.fill(text, 120, initial_indent="# ", subsequent_indent="# ", break_on_hyphens=False))
-        print(f"#{variable(name)}={default(text)}")
+        print(f"#{variable(name)}={value}")
 
 
 main()

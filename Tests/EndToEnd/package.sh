@@ -119,6 +119,7 @@ same "deb: bash completes commands" status "$(inside bash -c '
 
 # Encrypted, as the settings file says.
 settings=$root/etc/default/parley
+same "deb: only root can read the settings" "0 600" "$(stat -c '%u %a' "$settings")"
 cp "$settings" "$WORK/settings"
 check "deb: certificates for the node" quietly inside sh -euc "cd /srv; parley certs . --node alpha=127.0.0.1 --client me; $(sed -n 's/^# *\(install .*\)/\1/p' "$settings")"
 sed -i 's/^#\(PARLEY_TLS_[A-Z_]*=.*alpha\)/\1/; s/^#\(PARLEY_TLS_CLIENT_CA=\)/\1/' "$settings"
@@ -131,6 +132,7 @@ within 10 quietly request http://127.0.0.1:7071/readyz
 
 # The next version has other settings, and the user has changed them, too.
 sed -i 's/^#PARLEY_LOG_LEVEL=.*/PARLEY_LOG_LEVEL=debug/' "$root/etc/default/parley"
+chmod 644 "$settings" # as earlier versions installed it
 before=$(inside systemctl show -P MainPID parley)
 dpkg-deb -R "$deb" "$WORK/next"
 sed -i 's/^Version: .*/&+next/' "$WORK/next/DEBIAN/control"
@@ -138,6 +140,7 @@ echo '# new' >>"$WORK/next/etc/default/parley"
 dpkg-deb --root-owner-group -Znone -b "$WORK/next" "$root/opt/next.deb" >>"$log"
 check "deb: upgrade" quietly inside dpkg --force-confdef --force-confold -i /opt/next.deb
 check "deb: changed settings stay" grep -qx PARLEY_LOG_LEVEL=debug "$root/etc/default/parley"
+same "deb: and are closed to other users" 640 "$(stat -c %a "$settings")"
 check "deb: the node goes on with the new program" [ "$(inside systemctl show -P MainPID parley)" != "$before" ]
 serves "deb after the upgrade"
 
