@@ -1,0 +1,179 @@
+import ArgumentParser
+import Console
+import NodeRuntime
+import Primitives
+import Synchronization
+import Testing
+
+@testable import parley
+
+private let options = CommandOption.all(of: Serve.self)
+private let minimal = ["PARLEY_NAME": "n1", "PARLEY_DATA_DIR": "d"]
+
+/// Reads all settings of a node, as `parley serve` does.
+@discardableResult
+private func configure(_ environment: Environment) throws -> NodeConfiguration {
+    let command = try Serve.parse([])
+    _ = try command.logging.processSettings(environment)
+    return try command.configuration(environment)
+}
+
+private func environment(_ variables: [String: String]) -> Environment {
+    Environment { variables[$0] ?? minimal[$0] }
+}
+
+/// These tests are generated from the options of `parley serve`, so they cover new ones.
+@Suite struct NodeSettingsTests {
+    @Test func `the options are found`() {
+        #expect(options.count > 25)
+        #expect(options.filter(\.isFlag).map(\.variable).contains("PARLEY_ALLOW_INSECURE"))
+    }
+
+    @Test func `the variable of every option is read`() throws {
+        let read = Mutex<Set<String>>([])
+        try configure(
+            Environment { name in
+                read.withLock { _ = $0.insert(name) }
+                return name == "PARLEY_BACKUP_TO" ? "backups" : minimal[name]
+            })
+        #expect(Set(options.map(\.variable)).subtracting(read.withLock { $0 }) == [])
+    }
+
+    @Test(arguments: options.filter(\.isFlag).map(\.variable))
+    func `the variable of every flag is parsed as a boolean`(variable: String) {
+        let error = #expect(throws: CommandFailure.self) { try configure(environment([variable: "maybe"])) }
+        #expect(error?.code == .usage && error?.message.contains(variable) == true)
+    }
+
+    @Test(arguments: [
+        (true, ["true", "1", "yes", "on", "TRUE", "On", "true\r"]),
+        (false, ["false", "0", "no", "off", "False", "NO", "false ", ""]),
+    ])
+    func `booleans mean what they say`(expected: Bool, texts: [String]) throws {
+        for text in texts {
+            let variables = environment(
+                ["PARLEY_ALLOW_INSECURE": text, "PARLEY_ENABLE_FAULTS": text, "PARLEY_EXIT_WITH_STDIN": text])
+            let configuration = try configure(variables)
+            #expect(configuration.allowsInsecure == expected && configuration.enablesFaults == expected)
+            #expect(try Serve.parse([]).logging.processSettings(variables).exitsWithStdin == expected)
+        }
+    }
+
+    @Test func `every empty variable is reported`() throws {
+        let command = try Serve.parse([])
+        #expect(command.warnings(environment([:])) == [])
+        let warnings = command.warnings(Environment { _ in "" })
+        for option in options { #expect(warnings.contains { $0.contains("\(option.variable) is empty") }) }
+    }
+
+    @Test(arguments: [
+        ("PARLEY_DATA_DIR", "d\r", "line end"), ("PARLEY_ALLOW_HOST", ",", "any host"),
+        ("PARLEY_BACKUP_EVERY", "1h", "--backup-to"),
+    ])
+    func `a setting that misses its purpose is reported`(name: String, value: String, text: String) throws {
+        #expect(try Serve.parse([]).warnings(environment([name: value])).map { $0.contains(text) } == [true])
+    }
+
+    @Test func `values are accepted as other programs write them`() throws {
+        let configuration = try configure(
+            environment([
+                "PARLEY_MEMORY_LIMIT": "1Gi", "PARLEY_SNAPSHOT_LOG_SIZE": "512MB", "PARLEY_LOG_LEVEL": "WARN",
+                "PARLEY_ELECTION_TIMEOUT": "1m30s\r", "PARLEY_ALLOW_HOST": "a, b",
+                "PARLEY_CLUSTER": "n1=http://a:1, n2=http://b:1",
+            ]))
+        #expect(configuration.memoryLimit == 1 << 30 && configuration.checkpointLogBytes == 512_000_000)
+        #expect(configuration.logLevel == "warning" && configuration.electionTimeout == .seconds(90))
+        #expect(configuration.allowHosts == ["a", "b"] && configuration.members.map(\.name) == ["n1", "n2"])
+    }
+}
+
+@Suite struct UnknownVariableTests {
+    private func warnings(_ lines: String...) -> [String] { KnownVariables.warnings(for: lines) { options } }
+
+    @Test(arguments: [
+        ("PARLEY_TLS_CLIENTCA", "PARLEY_TLS_CLIENT_CA"), ("PARLEY_CLIENT_CA", "PARLEY_TLS_CLIENT_CA"),
+        ("PARLEY_ENDPOINT", "PARLEY_ENDPOINTS"), ("PARLEY_CLUSTER_KEY", "PARLEY_CLUSTER_KEY_FILE"),
+        ("PARLEY_TLS_CERT_FILE", "PARLEY_TLS_CERT"), ("parley_tls_key", "PARLEY_TLS_KEY"),
+        ("PARLEY_DATA-DIR", "PARLEY_DATA_DIR"), ("PARLEY_PORT", "PARLEY_LISTEN"),
+        ("PARLEY_TOKENFILE", "PARLEY_TOKEN_FILE"),
+    ])
+    func `the right name is suggested, and the value is not shown`(name: String, meant: String) {
+        #expect(
+            warnings("\(name)=secret") == [
+                "the environment variable \(name) is unknown and ignored; did you mean \(meant)?"
+            ])
+    }
+
+    @Test func `a name like no other gets no suggestion`() {
+        #expect(
+            warnings("PARLEY_XYZZY=1") == ["the environment variable PARLEY_XYZZY is unknown and ignored"])
+    }
+
+    @Test(arguments: [
+        "PARLEY_PORT=tcp://10.0.0.1:7070", "PARLEY_SERVICE_HOST=10.0.0.1", "PARLEY_SERVICE_PORT_HTTP=7070",
+        "PARLEY_HEADLESS_PORT_7070_TCP=tcp://10.0.0.1:7070", "PARLEY_PORT_7070_UDP_PROTO=udp",
+        "PARLEY_0_SERVICE_PORT=7070", "PARLEY_0_PORT=udp://10.0.0.1:7070", "PARLEY_FENCING_TOKEN=3",
+        "PARLEY_AUTH_TOKEN=t", "PARLEY_TLS_CLIENT_CA=f", "PARLEYS=1", "HOME=/",
+    ])
+    func `service links and known variables are not reported`(line: String) { #expect(warnings(line) == []) }
+}
+
+@Suite struct RepeatedOptionTests {
+    private func resolve(_ line: String) -> RepeatedOptions {
+        RepeatedOptions(line.split(separator: " ").map(String.init)) { options }
+    }
+
+    @Test func `lists are joined`() throws {
+        let resolved = resolve("--cluster n1=a:1 --join a:1 --cluster=n2=b:1,n3=c:1 --join b:1")
+        let command = try Serve.parse(resolved.arguments)
+        #expect(command.identity.cluster == "n1=a:1,n2=b:1,n3=c:1" && command.joining.join == "a:1,b:1")
+        #expect(resolved.warnings == [])
+    }
+
+    @Test(arguments: [
+        "--cluster n1=a:1,n2=b:1 --cluster n1=c:1", "--join a:1,b:1 --join b:1", "--name a --name=b",
+        "--tls-client-ca a --tls-client-ca b",
+    ])
+    func `an override wins with a warning`(line: String) {
+        let resolved = resolve(line)
+        #expect(resolved.arguments.joined(separator: " ") == line)
+        #expect(resolved.warnings.map { $0.hasPrefix(resolved.arguments[0] + " is given 2 times") } == [true])
+    }
+
+    @Test(arguments: [
+        "--name a --name a", "--allow-host a --allow-host b", "--enable-faults --enable-faults --name a",
+        "--name a -- --name b",
+    ])
+    func `there is no warning if nothing is dropped`(line: String) {
+        let resolved = resolve(line)
+        #expect(resolved.arguments.joined(separator: " ") == line && resolved.warnings == [])
+    }
+
+    @Test func `a client command follows the same rules`() throws {
+        let node = try FakeEndpoint(.answer(404, body: #"{"code":"key_not_found"}"#))
+        defer { node.stop() }
+        var errors = ""
+        let arguments = ["get", "k", "--endpoints", node.url, "--endpoints", try FakeEndpoint.nobody()]
+        let code = Program.run(
+            Parley.self, arguments + ["--timeout", "20s", "--timeout", "30s"], output: { _ in },
+            errors: { errors += $0 })
+        #expect(code == 3)
+        #expect(errors.hasPrefix("parley: warning: --timeout is given 2 times"))
+    }
+}
+
+@Suite struct PasswordLineTests {
+    @Test func `loses the marks of a Windows file, but no spaces`() throws {
+        let password = try Password(line: Array("\u{feff} pass word \r".utf8))
+        #expect(password.text == " pass word " && password.verbatim == "\u{feff} pass word \r")
+        #expect(try Password(line: Array("password".utf8)).verbatim == nil)
+    }
+
+    @Test(
+        arguments: [([0xff, 0xfe, 97, 0], "UTF-16"), ([0xe9], "UTF-8"), ([13], "no password")]
+            as [([UInt8], String)])
+    func `names what is wrong`(line: [UInt8], cause: String) {
+        let error = #expect(throws: CommandFailure.self) { try Password(line: line) }
+        #expect(error?.message.contains(cause) == true)
+    }
+}
