@@ -226,10 +226,8 @@ private struct AuditWriter: ~Copyable {
             try followPath()
         } catch {
             // The node may lack permission to create the file. Until logrotate has, the renamed one serves.
-            guard file?.isDeleted == false, let size = file?.size, size + lines.count <= log.bytes else {
-                if file?.isDeleted == true { file = nil }
-                throw error
-            }
+            if error.code == ENOENT || file?.isDeleted == true { file = nil }
+            guard let size = file?.size, size + lines.count <= log.bytes else { throw error }
         }
         if let size = file?.size, size > 0, size + lines.count > log.bytes {
             file = nil
