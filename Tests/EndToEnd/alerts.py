@@ -72,7 +72,8 @@ BAD = {
     "StandsStill": {"parley_late_seconds_total": f"0+3{ALL}"},
     "StandsStillLong": {"parley_late_seconds_total": f"0+6{ALL}"},
     "NoBackup": {"parley_backup_age_seconds": f"9000{ALL}", "parley_backup_interval_seconds": f"600{ALL}"},
-    "CertificateEnds": {"parley_certificate_end_timestamp_seconds": f"900000{ALL}"},
+    "CertificateEnds": {r'parley_tls_expiry_timestamp_seconds.*kind="authority"': f"900000{ALL}"},
+    "TLSReloadFailed": {"parley_tls_reload_failed": f"1{ALL}"},
     "ClockWrong": {"parley_clock_wrong": f"1{ALL}"},
     "FaultsActive": {"parley_faults_active": f"1{ALL}"},
 }

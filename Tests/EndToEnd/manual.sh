@@ -7,7 +7,7 @@
 ROOT=$(cd "$(dirname "$0")/../.." && pwd)
 MANUAL=Sources/Faces/parley/parley.docc
 PAGES=("$@")
-[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Work,Messages,Running,Membership,Backups,Memory,TryingOut,Releases,Consistency,Trouble,Security}.md)
+[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Work,Messages,Running,Membership,Backups,Memory,TryingOut,Releases,Consistency,Trouble,Encryption,Security}.md)
 
 # commands PAGE: the lines of its shell blocks, each with its number, and with this test's ports
 commands() {

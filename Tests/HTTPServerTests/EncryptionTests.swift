@@ -122,15 +122,112 @@ private final class Certificates {
         _ = try old.perform(HTTPCall("GET", "https://\(server.address)/who"))
         // The next one is not good for this address.
         try certificates.make(.node(name: "n1", hosts: ["elsewhere.example"]), as: "n1")
-        #expect(try secrets.refresh())
+        #expect(secrets.refresh().hasChanged)
         #expect(try old.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
         var new = certificates.client()
         #expect(throws: CurlError.self) {
             try new.perform(HTTPCall("GET", "https://\(server.address)/who"))
         }
         unlink("\(certificates.folder)/n1.key")
-        #expect(throws: TLSError.self) { try secrets.refresh() }
+        #expect(secrets.refresh().failure?.contains("n1.key: No such file") == true)
         #expect(try old.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
+    }
+
+    @Test func `an open connection ends when its authority is removed`() throws {
+        let (certificates, others) = (try Certificates(), try Certificates())
+        try certificates.make(.client(name: "alice"), as: "alice")
+        let secrets = try certificates.secrets(asksClients: true)
+        let server = try TestServer(secrets: secrets)
+        var (alice, anonymous) = (certificates.client("alice"), certificates.client())
+        #expect(try alice.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "alice true")
+        #expect(try anonymous.perform(HTTPCall("GET", "https://\(server.address)/who")).status == 200)
+        try certificates.write(others.authority.own, as: "ca")
+        #expect(secrets.refresh().hasChanged)
+        #expect(server.reaches { $0.openConnections == 1 })
+        #expect(try anonymous.perform(HTTPCall("GET", "https://\(server.address)/who")).status == 200)
+        #expect(throws: CurlError.self) {
+            try alice.perform(HTTPCall("GET", "https://\(server.address)/who"))
+        }
+    }
+
+    @Test func `each authority makes only its own kind of identity`() throws {
+        let (nodes, users) = (try Certificates(), try Certificates())
+        try nodes.make(.client(name: "root"), as: "root")
+        try nodes.write(try users.authority.makeKeyPair(for: .client(name: "alice"), days: 1), as: "alice")
+        try nodes.write(
+            try users.authority.makeKeyPair(for: .node(name: "n2", hosts: ["n2.test"]), days: 1), as: "n2")
+        var files = TLSFiles(certificate: "\(nodes.folder)/n1.crt", key: "\(nodes.folder)/n1.key")
+        (files.authorities, files.clientAuthorities) = ("\(nodes.folder)/ca.crt", "\(users.folder)/ca.crt")
+        let server = try TestServer(secrets: try ServerSecrets(files))
+        for (name, identity) in [
+            ("n1", "n1, a node"), ("alice", "alice"), ("root", "nobody"), ("n2", "nobody"),
+        ] {
+            var client = nodes.client(name)
+            #expect(
+                try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text
+                    == "\(identity) true")
+        }
+    }
+
+    @Test(arguments: [
+        ("n2", true), ("a.nodes.test", true), ("*.nodes.test", true), ("10.0.0.2", true), ("*.test", false),
+        ("nodes.test", false), ("b.wild.test", false), ("10.0.0.3", false),
+    ])
+    func `peer names decide which certificates are nodes`(name: String, isNode: Bool) throws {
+        let certificates = try Certificates()
+        try certificates.make(
+            .node(name: "n2", hosts: ["a.nodes.test", "*.wild.test", "10.0.0.2"]), as: "n2")
+        var files = TLSFiles(
+            certificate: "\(certificates.folder)/n1.crt", key: "\(certificates.folder)/n1.key")
+        (files.authorities, files.peerNames) = ("\(certificates.folder)/ca.crt", [name])
+        let server = try TestServer(secrets: try ServerSecrets(files))
+        var client = certificates.client("n2")
+        let text = try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text
+        #expect(text == (isNode ? "n2, a node true" : "nobody true"))
+    }
+
+    @Test func `a reload rejects a certificate that is worse than the current one`() throws {
+        let (certificates, others) = (try Certificates(), try Certificates())
+        let secrets = try certificates.secrets(asksClients: true)
+        let (before, own) = (secrets.expiries, certificates.authority)
+        let node = CertificateAuthority.Holder.node(name: "n1", hosts: ["127.0.0.1"])
+        let good = try own.makeKeyPair(for: node, days: 99)
+        for (pair, reason) in [
+            (try own.makeKeyPair(for: node, days: -1), "expired"),
+            (try others.authority.makeKeyPair(for: node, days: 2), "fails verification"),
+            (try own.makeKeyPair(for: .client(name: "n1"), days: 2), "serverAuth"),
+            (KeyPair(certificate: good.certificate, key: own.own.key), "mismatch"),
+            (
+                KeyPair(certificate: good.certificate + own.own.certificate.prefix(99), key: good.key),
+                "truncated"
+            ),
+        ] {
+            try certificates.write(pair, as: "n1")
+            let reload = secrets.refresh()
+            #expect(!reload.hasChanged && reload.failure?.contains(reason) == true, "\(reload)")
+            #expect(secrets.expiries == before)
+        }
+        try certificates.write(good, as: "n1")
+        #expect(secrets.refresh().hasChanged && secrets.reloadFailure == nil)
+        #expect(secrets.expiries.map(\.time) == [own.expiry, own.expiry])
+    }
+
+    @Test func `PEM files are read however they were saved`() throws {
+        let certificates = try Certificates()
+        let pair = try certificates.authority.makeKeyPair(for: .node(name: "n1", hosts: ["a"]), days: 1)
+        let variants: [([UInt8]) -> [UInt8]] = [
+            { [0xef, 0xbb, 0xbf] + $0 }, { $0.replacing([10], with: [13, 10]) },
+            { $0.replacing([10], with: [13]) },
+            { $0.replacing([10], with: [32, 10, 10, 9]) }, { $0.filter { $0 != 10 } },
+            { [0xff, 0xfe] + $0.flatMap { [$0, 0] } }, { Array("Bag Attributes\n".utf8) + $0 },
+        ]
+        for save in variants {
+            let chain = save(pair.certificate) + save(certificates.authority.own.certificate)
+            try certificates.write(KeyPair(certificate: chain, key: save(pair.key)), as: "n1")
+            let secrets = try certificates.secrets(asksClients: true)
+            #expect(secrets.problems(hasPeers: true).isEmpty)
+            #expect(secrets.expiries.map(\.kind) == [.certificate, .intermediate, .authority])
+        }
     }
 
     @Test func `who is refused while sending hears the answer`() throws {

@@ -128,7 +128,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
             "Discovery.swift", "Bucket.swift",
         ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
-        "Curl": ["S3Client.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift"],
+        "Curl": ["S3Client.swift", "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift"],
     ],
     // The environment of the process.
     "Curl": ["Glibc": ["ClientFiles.swift"]],

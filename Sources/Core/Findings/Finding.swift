@@ -44,6 +44,7 @@ package struct Finding: Sendable, Equatable {
         case memoryLow = "memory_low"
         case descriptorsLow = "descriptors_low"
         case certificateEnds = "certificate_ends"
+        case certificateInvalid = "certificate_invalid"
         case backupFailed = "backup_failed"
         case backupOverdue = "backup_overdue"
         case stateUnverified = "state_unverified"

@@ -45,33 +45,3 @@ package struct PauseFigures: Judged {
         ]
     }
 }
-
-/// The certificate that a node shows.
-package struct CertificateFigures: Judged {
-    private let file: String
-    private let end: WallTime
-
-    /// It lies in this file, and is good until then.
-    package init(file: String, end: WallTime) { (self.file, self.end) = (file, end) }
-
-    package func findings(by witness: Witness) -> [Finding] {
-        let left = Instant.Span.zero - witness.since(end)
-        guard left < .seconds(14 * 86_400) else { return [] }
-        let hasEnded = left <= .zero
-        let detail =
-            hasEnded
-            ? "The certificate of \(witness.node) ended \(words(witness.since(end))) ago."
-            : "The certificate of \(witness.node) ends in \(words(left))."
-        return [
-            Finding(
-                .certificateEnds, hasEnded ? .critical : .warning, detail, on: [witness.node],
-                [Fact("ends", end), Fact("file", file)],
-                effect: hasEnded
-                    ? "Clients and other nodes refuse to speak with it."
-                    : "From then on clients and other nodes refuse to speak with it.",
-                next:
-                    "openssl x509 -enddate -noout -in \(quoted(file))  # a new one is taken up by itself"
-            )
-        ]
-    }
-}

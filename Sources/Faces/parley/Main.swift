@@ -1,6 +1,7 @@
 import ArgumentParser
 import Commands
 import Console
+import NodeRuntime
 import Platform
 import Primitives
 
@@ -46,6 +47,7 @@ enum Main {
     static func main() {
         // Before the arguments are parsed, which takes long enough for a signal to arrive.
         if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
+        enableOutboundCertificateChecks()
         Program.main(Parley.self)
     }
 }

@@ -6,6 +6,7 @@
 #include <curl/curl.h>
 #include <linux/sockios.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/ioctl.h>
 
 static inline CURLcode parley_curl_set_long(CURL *handle, CURLoption option, long value) {
@@ -35,6 +36,23 @@ static inline CURLcode parley_curl_set_function(CURL *handle, CURLoption option,
 
 static inline CURLcode parley_curl_set_prerequest(CURL *handle, curl_prereq_callback value) {
     return curl_easy_setopt(handle, CURLOPT_PREREQFUNCTION, value);
+}
+
+static inline CURLcode parley_curl_set_tls_function(CURL *handle, curl_ssl_ctx_callback value) {
+    return curl_easy_setopt(handle, CURLOPT_SSL_CTX_FUNCTION, value);
+}
+
+/// The `SSL` of the transfer's connection; NULL without TLS.
+static inline void *parley_curl_tls_connection(CURL *handle) {
+    struct curl_tlssessioninfo *info = NULL;
+    if (curl_easy_getinfo(handle, CURLINFO_TLS_SSL_PTR, &info) != CURLE_OK || info == NULL) return NULL;
+    return info->backend == CURLSSLBACKEND_OPENSSL ? info->internals : NULL;
+}
+
+/// Whether libcurl uses OpenSSL 3, whose objects its callbacks then pass.
+static inline int parley_curl_has_openssl(void) {
+    const char *version = curl_version_info(CURLVERSION_NOW)->ssl_version;
+    return version != NULL && strncmp(version, "OpenSSL/3", 9) == 0;
 }
 
 static inline CURLcode parley_curl_get_long(CURL *handle, CURLINFO info, long *value) {

@@ -28,18 +28,11 @@ static inline void parley_tls_keep_buffers(SSL *session) { SSL_clear_mode(sessio
 /// A new private key on the curve P-256.
 static inline EVP_PKEY *parley_new_private_key(void) { return EVP_EC_gen("P-256"); }
 
-/// Whether a list of revocations was read into the store.
-static inline int parley_has_revocations(X509_STORE *store) {
-    STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
-    for (int place = 0; place < sk_X509_OBJECT_num(objects); place++) {
-        if (X509_OBJECT_get_type(sk_X509_OBJECT_value(objects, place)) == X509_LU_CRL) return 1;
-    }
-    return 0;
-}
-
-/// Where an authority has published no revocations, none of its certificates is revoked.
-static inline int parley_without_revocations(int isGood, X509_STORE_CTX *context) {
-    return isGood || X509_STORE_CTX_get_error(context) == X509_V_ERR_UNABLE_TO_GET_CRL;
+/// Every connection does a full handshake. TLS 1.3 needs both settings for tickets.
+static inline void parley_tls_disable_resumption(SSL_CTX *context) {
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
+    SSL_CTX_set_num_tickets(context, 0);
 }
 
 #endif

@@ -77,7 +77,7 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(state.pointee.errorText))
         easy.set(CURLOPT_PREREQDATA, UnsafeRawPointer(state))
         easy.setPrerequest(allowRequest)
-        easy.use(files)
+        state.pointee.tls = easy.use(files)
         guard let signer else { return }
         easy.set(CURLOPT_USERNAME, signer.key)
         easy.set(CURLOPT_PASSWORD, signer.secret)
@@ -199,6 +199,7 @@ private struct CallState {
     /// Whether the request may be sent a second time.
     var mayRepeat = true
     var hasRefusedToRepeat = false
+    var tls: TLSHookState?
     var consume: Consumer?
     var handle: UnsafeMutableRawPointer?
     let errorText: UnsafeMutablePointer<CChar>
@@ -216,6 +217,7 @@ private struct CallState {
         hasTooManyHeaders = false
         isCancelled = false
         hasRefusedToRepeat = false
+        tls?.failure = nil
         self.consume = consume
         self.handle = handle
         errorText.pointee = 0
@@ -223,7 +225,8 @@ private struct CallState {
 
     /// What is known of a failure.
     var detail: String {
-        hasRefusedToRepeat ? "the connection ended without an answer" : String(cString: errorText)
+        hasRefusedToRepeat
+            ? "the connection ended without an answer" : tls?.failure ?? String(cString: errorText)
     }
 
     mutating func receiveLine(_ line: UnsafeRawBufferPointer) -> Bool {
@@ -252,6 +255,8 @@ private let receiveBody: parley_curl_data_function = { data, size, count, contex
     guard let consume = state.pointee.consume else {
         return state.pointee.sink.append(data, length) ? length : 0
     }
+    // A stream can outlast the certificate of its server.
+    guard state.pointee.tls?.acceptsServer() != false else { return 0 }
     var status = 0
     if let handle = state.pointee.handle { _ = parley_curl_get_long(handle, CURLINFO_RESPONSE_CODE, &status) }
     if consume(status, UnsafeRawBufferPointer(start: data, count: length)) { return length }
@@ -268,9 +273,9 @@ private let receiveHeader: parley_curl_data_function = { data, size, count, cont
 
 /// Asked before each time that libcurl sends the request.
 private let allowRequest: curl_prereq_callback = { context, _, _, _, _ in
-    guard let state = context?.assumingMemoryBound(to: CallState.self), !state.pointee.mayRepeat,
-        let handle = state.pointee.handle
-    else { return parley_curl_go_on() }
+    guard let state = context?.assumingMemoryBound(to: CallState.self) else { return parley_curl_go_on() }
+    guard state.pointee.tls?.acceptsServer() != false else { return parley_curl_abort() }
+    guard !state.pointee.mayRepeat, let handle = state.pointee.handle else { return parley_curl_go_on() }
     var sent = 0
     _ = parley_curl_get_long(handle, CURLINFO_REQUEST_SIZE, &sent)
     guard sent > 0 else { return parley_curl_go_on() }

@@ -202,7 +202,8 @@ public struct MultiHandle: ~Copyable {
         let isGet = places[place].kind == .get
         guard code == CURLE_OK else {
             let error = CurlError(
-                code, tooLarge: sink.isOverLimit ? sink.limit : nil, reached: places[place].easy.hasSent)
+                code, detail: places[place].tlsFailure(code), tooLarge: sink.isOverLimit ? sink.limit : nil,
+                reached: places[place].easy.hasSent)
             return Finished(place: place, outcome: .failure(error), body: [], contentRange: nil)
         }
         return Finished(
@@ -270,6 +271,8 @@ private struct Place: ~Copyable {
     private var address: String?
     /// What libcurl was given for `address`; it keeps no copy.
     private var route: UnsafeMutablePointer<curl_slist>?
+    private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+    private var tls: TLSHookState?
 
     init(_ number: Int, _ settings: MultiHandle.Settings) {
         response = .allocate(capacity: 1)
@@ -280,7 +283,26 @@ private struct Place: ~Copyable {
         easy.set(CURLOPT_CONNECTTIMEOUT_MS, max(1, Int(settings.connectTimeout.milliseconds)))
         easy.set(CURLOPT_MAXAGE_CONN, max(1, Int(settings.idleConnectionAge.milliseconds / 1000)))
         easy.set(CURLOPT_BUFFERSIZE, 128 * 1024)
-        easy.use(settings.files)
+        errorText.pointee = 0
+        easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText))
+        tls = easy.use(settings.files)
+        guard let tls else { return }
+        // Connections move to renewed certificates between requests, before the old ones expire.
+        easy.set(CURLOPT_MAXLIFETIME_CONN, 600)
+        easy.set(CURLOPT_PREREQDATA, UnsafeRawPointer(Unmanaged.passUnretained(tls).toOpaque()))
+        easy.setPrerequest { data, _, _, _, _ in
+            let tls = data.map { Unmanaged<TLSHookState>.fromOpaque($0).takeUnretainedValue() }
+            return tls?.acceptsServer() == true ? parley_curl_go_on() : parley_curl_abort()
+        }
+    }
+
+    /// Returns the details of a TLS failure, which contain "SSL", or else an empty string.
+    func tlsFailure(_ code: CURLcode) -> String {
+        let (general, detail) = (String(cString: curl_easy_strerror(code)), String(cString: errorText))
+        // In TLS 1.3 a server rejects the client's certificate after the handshake, by an alert.
+        guard tls?.failure != nil || general.contains("SSL") || detail.contains(" alert ") else { return "" }
+        let text = tls?.failure ?? detail
+        return text.contains("SSL") ? text : "\(general): \(text)"
     }
 
     deinit {
@@ -290,10 +312,13 @@ private struct Place: ~Copyable {
         response.deallocate()
         easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer?.none)
         curl_slist_free_all(route)
+        easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
+        errorText.deallocate()
     }
 
     mutating func prepare(_ url: String, via address: String?, timeout: Instant.Span, responseLimit: Int) {
         easy.set(CURLOPT_URL, url)
+        tls?.failure = nil
         if address != self.address { connect(to: address) }
         easy.set(CURLOPT_TIMEOUT_MS, max(1, Int(timeout.milliseconds)))
         response.pointee.clear()

@@ -42,9 +42,16 @@ extension HTTPServer {
         fetched.removeAll(keepingCapacity: true)
     }
 
-    /// Goes on with the connections whose handshakes have ended.
-    mutating func takeEncrypted(on poller: borrowing Poller) {
+    /// Goes on with the connections whose handshakes have ended, and closes those whose certificates are no
+    /// longer accepted.
+    mutating func takeEncrypted(on poller: borrowing Poller, into inbox: inout [Inbound]) {
         handshakes?.ended.drain(into: &ended)
+        if handshakes?.takeWithdrawals() == true {
+            for index in 0..<table.slotCount where table.isOpen(index) && table[index].isCertificateWithdrawn
+            {
+                drop(index, into: &inbox)
+            }
+        }
         for end in ended {
             let id = ConnectionID(
                 slot: UInt32(end.connection >> 32), generation: UInt32(truncatingIfNeeded: end.connection))
@@ -56,6 +63,10 @@ extension HTTPServer {
                 continue
             }
             table[index].encrypt(by: session, end.certificate)
+            if table[index].isCertificateWithdrawn {
+                remove(index)
+                continue
+            }
             let admission = admission(for: table[index].visitor, isReserved: table[index].reserved != nil)
             table[index].http.admit(by: admission)
             do throws(SystemError) {

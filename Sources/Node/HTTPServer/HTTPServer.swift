@@ -164,7 +164,7 @@ public struct HTTPServer: ~Copyable {
         advance(to: now)
         let slot = UInt32(truncatingIfNeeded: ready.token)
         guard slot != .max else { return acceptWaiting(on: poller) }
-        guard slot != Self.bellSlot else { return takeEncrypted(on: poller) }
+        guard slot != Self.bellSlot else { return takeEncrypted(on: poller, into: &inbox) }
         let index = Int(slot)
         // A report may be older than the connection that has the slot now.
         guard table.isOpen(index), token(at: index) == ready.token else { return }

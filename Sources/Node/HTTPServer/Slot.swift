@@ -102,6 +102,9 @@ extension Slot {
         visitor.certificate = certificate
     }
 
+    /// Whether the client's certificate is no longer accepted.
+    var isCertificateWithdrawn: Bool { encryption?.isWithdrawn == true }
+
     /// The next request, if there is one and none is under way; the owner then owes an answer.
     mutating func nextRequest() -> Request? {
         guard !owesAnswer, let request = http.nextRequest() else { return nil }

@@ -1,4 +1,5 @@
 import COpenSSL
+public import Primitives
 
 /// A certificate and its private key, in PEM.
 public struct KeyPair: Sendable, Equatable {
@@ -40,16 +41,18 @@ public struct CertificateAuthority {
 
     /// Takes up an authority that was made before.
     public init(_ own: KeyPair) throws(TLSError) {
-        certificate = try Certificate(pem: own.certificate)
-        key = try PrivateKey(pem: own.key)
-        guard X509_check_private_key(certificate.pointer, key.pointer) == 1 else {
-            ERR_clear_error()
-            throw TLSError("the authority's key does not belong to its certificate")
+        certificate = try PEM(own.certificate, source: "the authority's certificate").certificates()[0]
+        key = try PEM(own.key, source: "the authority's key").privateKey()
+        guard key.belongs(to: certificate) else {
+            throw TLSError(line: "the authority's key does not belong to its certificate")
         }
         self.own = own
     }
 
-    /// Makes a certificate with a new key.
+    /// When the authority's own certificate expires.
+    public var expiry: WallTime { certificate.notAfter }
+
+    /// Makes a certificate with a new key. It expires no later than the authority.
     public func makeKeyPair(for holder: Holder, days: Int) throws(TLSError) -> KeyPair {
         let key = try PrivateKey()
         let names: [(String, String)] =
@@ -68,6 +71,11 @@ public struct CertificateAuthority {
         case .client: try made.add(NID_ext_key_usage, "clientAuth", issuer: certificate)
         }
         try made.add(NID_authority_key_identifier, "keyid", issuer: certificate)
+        if made.notAfter > expiry,
+            X509_set1_notAfter(made.pointer, X509_get0_notAfter(certificate.pointer)) != 1
+        {
+            throw TLSError("cannot make a certificate")
+        }
         try made.sign(by: certificate, self.key)
         return KeyPair(certificate: try made.pem(), key: try key.pem())
     }
@@ -94,34 +102,24 @@ public struct CertificateAuthority {
     }
 }
 
-private final class PrivateKey {
-    let pointer: OpaquePointer
-
-    init() throws(TLSError) {
+extension PrivateKey {
+    fileprivate convenience init() throws(TLSError) {
         guard let pointer = parley_new_private_key() else { throw TLSError("cannot make a key") }
-        self.pointer = pointer
+        self.init(owning: pointer)
     }
 
-    init(pem: [UInt8]) throws(TLSError) {
-        let pointer = try reading(pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
-        guard let pointer else { throw TLSError("cannot use the authority's key") }
-        self.pointer = pointer
-    }
-
-    deinit { EVP_PKEY_free(pointer) }
-
-    func pem() throws(TLSError) -> [UInt8] {
+    fileprivate func pem() throws(TLSError) -> [UInt8] {
         try written { PEM_write_bio_PrivateKey($0, pointer, nil, nil, 0, nil, nil) }
     }
 }
 
-private final class Certificate {
-    let pointer: OpaquePointer
-
+extension Certificate {
     /// Begins a certificate of version 3 for a key, with a number that no other has.
-    init(for key: PrivateKey, _ names: [(kind: String, value: String)], days: Int) throws(TLSError) {
+    fileprivate convenience init(for key: PrivateKey, _ names: [(kind: String, value: String)], days: Int)
+        throws(TLSError)
+    {
         guard let pointer = X509_new() else { throw TLSError("cannot make a certificate") }
-        self.pointer = pointer
+        self.init(owning: pointer)
         let number = UInt64.random(in: 1...UInt64(Int64.max))
         let subject = X509_get_subject_name(pointer)
         for name in names {
@@ -141,15 +139,7 @@ private final class Certificate {
         guard isMade else { throw TLSError("cannot make a certificate") }
     }
 
-    init(pem: [UInt8]) throws(TLSError) {
-        let pointer = try reading(pem) { PEM_read_bio_X509($0, nil, nil, nil) }
-        guard let pointer else { throw TLSError("cannot use the authority's certificate") }
-        self.pointer = pointer
-    }
-
-    deinit { X509_free(pointer) }
-
-    func add(_ kind: Int32, _ value: String, issuer: Certificate) throws(TLSError) {
+    fileprivate func add(_ kind: Int32, _ value: String, issuer: Certificate) throws(TLSError) {
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer.pointer, pointer, nil, nil, 0)
         guard let part = X509V3_EXT_conf_nid(nil, &context, kind, value) else {
@@ -159,23 +149,15 @@ private final class Certificate {
         guard X509_add_ext(pointer, part, -1) == 1 else { throw TLSError("cannot make a certificate") }
     }
 
-    func sign(by issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
+    fileprivate func sign(by issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
+        // EdDSA has its digest built in.
+        let isEdDSA = [EVP_PKEY_ED25519, EVP_PKEY_ED448].contains(EVP_PKEY_get_base_id(key.pointer))
         guard X509_set_issuer_name(pointer, X509_get_subject_name(issuer.pointer)) == 1,
-            X509_sign(pointer, key.pointer, EVP_sha256()) > 0
+            X509_sign(pointer, key.pointer, isEdDSA ? nil : EVP_sha256()) > 0
         else { throw TLSError("cannot sign a certificate") }
     }
 
-    func pem() throws(TLSError) -> [UInt8] { try written { PEM_write_bio_X509($0, pointer) } }
-}
-
-/// Lends bytes to OpenSSL as a file.
-private func reading<Result>(_ bytes: [UInt8], _ read: (OpaquePointer) -> Result?) throws(TLSError) -> Result?
-{
-    guard let file = BIO_new_mem_buf(bytes, Int32(clamping: bytes.count)) else {
-        throw TLSError("cannot read a certificate")
-    }
-    defer { BIO_free(file) }
-    return read(file)
+    fileprivate func pem() throws(TLSError) -> [UInt8] { try written { PEM_write_bio_X509($0, pointer) } }
 }
 
 /// What OpenSSL writes into a file.

@@ -31,15 +31,18 @@ public final class Handshakes: Sendable {
 
     private let inbox: Mailbox<Begun>
     private let isStopping: Flag
+    private let hasWithdrawals = Flag()
     private let thread: Mutex<OwnedThread?>
 
-    /// Starts the thread.
-    public init(_ secrets: ServerSecrets) throws(SystemError) {
+    /// Starts the thread, which calls `log` with the reasons of failures, at a limited rate.
+    public init(_ secrets: ServerSecrets, log: @escaping @Sendable (String) -> Void = { _ in })
+        throws(SystemError)
+    {
         inbox = try Mailbox(capacity: Self.most)
         // Whatever can be under way fits, even if the owner takes long to look.
         ended = try Mailbox(capacity: 8 * Self.most)
         isStopping = Flag()
-        let loop = try HandshakeLoop(secrets, inbox, ended, isStopping)
+        let loop = try HandshakeLoop(secrets, inbox, ended, isStopping, hasWithdrawals, FailureLog(log))
         thread = Mutex(try startThread(named: "handshakes", owning: loop) { $0.run() })
     }
 
@@ -55,6 +58,12 @@ public final class Handshakes: Sendable {
             return false
         }
         return true
+    }
+
+    /// Whether certificates of open connections have become invalid since the last call. The bell of
+    /// ``ended`` rings for that, too.
+    public func takeWithdrawals() -> Bool {
+        hasWithdrawals.value.exchange(false, ordering: .acquiringAndReleasing)
     }
 
     /// Ends the thread and waits for it.
@@ -89,11 +98,15 @@ private final class Flag: Sendable {
 private final class UnderWay {
     let begun: Begun
     let socket: Descriptor
+    /// Read at the start, because a connection that was reset has no address.
+    let host: String
     var session: TLSSession?
 
     init(_ begun: Begun, _ session: consuming TLSSession?) {
         self.begun = begun
-        socket = Descriptor(owning: begun.copy)
+        let socket = Descriptor(owning: begun.copy)
+        host = SocketAddress(connectedTo: socket)?.host ?? "a client"
+        self.socket = socket
         self.session = session
     }
 }
@@ -109,7 +122,9 @@ private struct HandshakeLoop: ~Copyable {
     let secrets: ServerSecrets
     let inbox: Mailbox<Begun>
     let ended: Mailbox<Handshakes.Ended>
-    let isStopping: Flag
+    let isStopping, hasWithdrawals: Flag
+    private var failures: FailureLog
+    private var open = OpenCertificates()
     private var poller: Poller
     private var waiting: [Begun] = []
     private var underWay: [UInt64: UnderWay] = [:]
@@ -118,12 +133,12 @@ private struct HandshakeLoop: ~Copyable {
 
     init(
         _ secrets: ServerSecrets, _ inbox: Mailbox<Begun>, _ ended: Mailbox<Handshakes.Ended>,
-        _ isStopping: Flag
+        _ isStopping: Flag, _ hasWithdrawals: Flag, _ failures: FailureLog
     ) throws(SystemError) {
         let poller = try Poller(batch: 64)
         try poller.add(inbox.bell.descriptor, token: Self.bellToken, for: .read)
         (self.secrets, self.inbox, self.ended) = (secrets, inbox, ended)
-        self.isStopping = isStopping
+        (self.isStopping, self.hasWithdrawals, self.failures) = (isStopping, hasWithdrawals, failures)
         self.poller = poller
     }
 
@@ -132,7 +147,7 @@ private struct HandshakeLoop: ~Copyable {
         var ready: [Poller.Ready] = []
         var begun: [Begun] = []
         while !isStopping.value.load(ordering: .acquiring) {
-            poller.wait(until: waiting.isEmpty ? .never : .zero, into: &ready)
+            poller.wait(until: waiting.isEmpty ? open.deadline : .zero, into: &ready)
             for event in ready {
                 if event.token == Self.bellToken {
                     inbox.drain(into: &begun)
@@ -145,9 +160,22 @@ private struct HandshakeLoop: ~Copyable {
                 }
             }
             startWaiting()
+            checkOpenCertificates()
         }
         inbox.drain(into: &begun)
         for begun in waiting + begun { close(begun.copy) }
+    }
+
+    private mutating func checkOpenCertificates() {
+        let now = Clock.now()
+        guard open.deadline <= now else { return }
+        let reasons = open.check(against: secrets.context.policy, at: now)
+        guard !reasons.isEmpty else { return }
+        hasWithdrawals.value.store(true, ordering: .releasing)
+        ended.bell.ring()
+        for reason in reasons {
+            failures.log("closing the TLS connections of a client certificate: \(reason)", at: now)
+        }
     }
 
     private mutating func startWaiting() {
@@ -187,9 +215,13 @@ private struct HandshakeLoop: ~Copyable {
         switch session.shakeHands() {
         case .done:
             session.use(handshake.begun.socket)
-            let certificate = session.certificate
+            let certificate = session.register(in: &open)
             end(token, certificate, Parcel(session))
-        case .failed: end(token, nil)
+        case .failed(let reason):
+            if let reason {
+                failures.log("TLS handshake from \(handshake.host) failed: \(reason)", at: Clock.now())
+            }
+            end(token, nil)
         case .wantsRead: wait(token, for: .read, handshake, session)
         case .wantsWrite: wait(token, for: .write, handshake, session)
         }

@@ -7,6 +7,10 @@ struct RecordSocket {
     /// How often it was read from, until OpenSSL keeps its buffers for it.
     var reads = 0
     var keepsBuffers = false
+    /// Set during the handshake.
+    var verification: TLSSession.Verification?
+    /// Set after the handshake, if the client has sent a certificate.
+    var accepted: AcceptedChain?
     /// What was taken from the kernel before OpenSSL asked for it.
     private var fetched: [UInt8] = []
 
@@ -55,7 +59,7 @@ extension RecordSocket {
         return method
     }()
 
-    private static func of(_ bio: OpaquePointer?) -> UnsafeMutablePointer<RecordSocket> {
+    static func of(_ bio: OpaquePointer?) -> UnsafeMutablePointer<RecordSocket> {
         BIO_get_data(bio).assumingMemoryBound(to: RecordSocket.self)
     }
 

@@ -1,73 +1,172 @@
 import COpenSSL
-import Glibc
-public import Primitives
+import Platform
+import Primitives
 import Synchronization
 
-/// The files that a node's encryption needs.
+/// A node's TLS settings.
 public struct TLSFiles: Sendable, Equatable {
     /// Its certificate, and those between that and the authority's, in PEM.
     public var certificate: String
     /// The certificate's private key, in PEM.
     public var key: String
-    /// The authorities that sign clients' certificates, and what they have revoked, in PEM; nil: clients are
-    /// asked for none.
+    /// The authorities that issue users' certificates, and their CRLs, in PEM; nil: users need none.
     public var clientAuthorities: String?
-    /// The authorities that sign the other nodes' certificates, in PEM; nil: those of the system.
+    /// The authorities that issue nodes' certificates, and their CRLs, in PEM; nil: ``clientAuthorities``,
+    /// or those of the system.
     public var authorities: String?
+    /// The common or alternative names of nodes' certificates; empty: the organizational unit decides.
+    public var peerNames: [String] = []
+    /// Whether nodes can identify themselves by a cluster key instead of a certificate.
+    public var hasClusterKey = false
 
     /// Files with a certificate and its key.
     public init(certificate: String, key: String) { (self.certificate, self.key) = (certificate, key) }
 
-    var all: [String] { [certificate, key, clientAuthorities].compactMap { $0 } }
+    /// Whether nodes are recognised by their certificates.
+    public var identifiesPeers: Bool { clientAuthorities != nil || !peerNames.isEmpty }
 }
 
-/// What a server shows and believes, as its files say. They are read again when they change; connections that
-/// are open keep what they had.
+/// A node's certificate and authorities, for inbound and outbound connections. Changed files are validated
+/// before they replace what is in use.
 public final class ServerSecrets: Sendable {
-    private let files: TLSFiles
-    private let current: Mutex<Context>
-    private let seen: Mutex<[FileMark?]>
-
-    /// Reads the files.
-    public init(_ files: TLSFiles) throws(TLSError) {
-        self.files = files
-        // Before the files are read: a change in between is seen later.
-        seen = Mutex(files.all.map(FileMark.init))
-        current = Mutex(try Context(files))
+    /// The result of ``refresh(force:)``.
+    public struct Reload: Sendable {
+        /// Whether a new certificate or new authorities are in use.
+        public var hasChanged = false
+        /// Why changed files are not in use.
+        public var failure: String?
     }
+
+    private struct Sources {
+        var certificate, key: PEMFile
+        var nodes, clients: PEMFile?
+
+        var hasChanged: Bool { [certificate, key, nodes, clients].contains { $0?.hasChanged == true } }
+
+        mutating func identity(force: Bool) throws(TLSError) -> Identity {
+            try Identity(certificate: &certificate, key: &key, force: force)
+        }
+
+        mutating func policy(_ peerNames: [String], force: Bool) throws(TLSError) -> TrustPolicy {
+            try TrustPolicy(
+                nodes: try AuthorityBundle(ifAny: &nodes, force: force),
+                clients: try AuthorityBundle(ifAny: &clients, force: force), peerNames: peerNames)
+        }
+    }
+
+    private let files: TLSFiles
+    /// Locked during file I/O, so only ``refresh(force:)`` may use it.
+    private let sources: Mutex<Sources>
+    private let state: Mutex<(context: Context, failure: String?)>
+    /// Whether this node has connected to another one.
+    let hasPeers = Atomic<Bool>(false)
+
+    /// Reads the files. Throws if they can't be used at all; see also ``problems(hasPeers:)``.
+    public init(_ files: TLSFiles) throws(TLSError) {
+        guard files.peerNames.isEmpty || files.authorities ?? files.clientAuthorities != nil else {
+            throw TLSError(line: "--tls-peer-name needs --tls-ca or --tls-client-ca")
+        }
+        var sources = Sources(
+            certificate: PEMFile("certificate", files.certificate), key: PEMFile("key", files.key),
+            nodes: files.authorities.map { PEMFile("list of authorities", $0) },
+            clients: files.clientAuthorities.map { PEMFile("list of authorities", $0) })
+        let context = try Context(
+            try sources.identity(force: false), try sources.policy(files.peerNames, force: false), files)
+        self.files = files
+        self.sources = Mutex(sources)
+        state = Mutex((context, nil))
+    }
+
+    var context: Context { state.withLock { $0.context } }
 
     /// A new connection, on a socket that does not block.
-    func makeSession() -> TLSSession? { current.withLock { TLSSession($0) } }
+    func makeSession() -> TLSSession? { TLSSession(context) }
 
-    /// Until when the certificate is good.
-    public var certificateEnd: WallTime? { current.withLock { $0.certificateEnd } }
+    /// When the certificates and CRLs in use expire.
+    public var expiries: [Expiry] { context.expiries }
 
-    /// Whether clients are asked for certificates.
-    public var asksClients: Bool { files.clientAuthorities != nil }
+    /// Why others would reject the certificate in use, as of now.
+    public func problems(hasPeers: Bool) -> [CertificateProblem] {
+        let context = context
+        return CertificateProblem.all(of: context.identity, context.policy, files)
+            .filter { hasPeers || $0.affectsClients }
+    }
 
-    /// Takes up what has changed. True: something has; an error: what was there before goes on.
-    public func refresh(force: Bool = false) throws(TLSError) -> Bool {
-        let marks = files.all.map(FileMark.init)
-        let hasChanged = seen.withLock { $0 != marks }
-        guard hasChanged || force else { return false }
-        // Certificate and key are two files: while they don't fit, the next look finds them again.
-        let context = try Context(files)
-        seen.withLock { $0 = marks }
-        current.withLock { $0 = context }
-        return hasChanged
+    /// Why the files on disk are not in use; nil if they are.
+    public var reloadFailure: String? { state.withLock { $0.failure } }
+
+    /// Takes over the changed files that are valid. The certificate and the authorities are independent: a
+    /// bad certificate does not hold up a revocation.
+    public func refresh(force: Bool = false) -> Reload {
+        sources.withLock { sources in
+            // A rejected certificate may have become valid meanwhile.
+            guard force || reloadFailure != nil || sources.hasChanged else { return Reload() }
+            let old = context
+            var (identity, policy, failures) = (old.identity, old.policy, [String]())
+            do throws(TLSError) {
+                identity = try sources.identity(force: force)
+            } catch {
+                failures.append(error.description)
+            }
+            do throws(TLSError) {
+                let new = try sources.policy(files.peerNames, force: force)
+                if new.nodeBundle != policy.nodeBundle || new.clientBundle != policy.clientBundle {
+                    policy = new
+                }
+            } catch {
+                failures.append(error.description)
+            }
+            var new = old
+            for (identity, policy) in [(identity, policy), (old.identity, policy), (identity, old.policy)]
+            where identity != old.identity || policy !== old.policy {
+                do throws(TLSError) {
+                    try validate(identity, policy, replacing: old)
+                    new = try Context(identity, policy, files)
+                    break
+                } catch {
+                    if !failures.contains(error.description) { failures.append(error.description) }
+                }
+            }
+            let failure = failures.isEmpty ? nil : failures.joined(separator: "; ")
+            state.withLock { $0 = (new, failure) }
+            return Reload(hasChanged: new !== old, failure: failure)
+        }
+    }
+
+    /// Rejects a change that makes things worse than they are.
+    private func validate(_ identity: Identity, _ policy: TrustPolicy, replacing old: Context)
+        throws(TLSError)
+    {
+        let now = Clock.wallTime()
+        for (path, bundle, previous) in [
+            (files.authorities, policy.nodeBundle, old.policy.nodeBundle),
+            (files.clientAuthorities, policy.clientBundle, old.policy.clientBundle),
+        ] {
+            guard let path, let bundle, bundle.certificates != previous?.certificates else { continue }
+            if bundle.certificates.allSatisfy({ $0.notAfter <= now }) {
+                throw TLSError(line: "all authorities in \(path) have expired")
+            }
+        }
+        let existing = CertificateProblem.all(of: old.identity, old.policy, files).map(\.kind)
+        let added = CertificateProblem.all(of: identity, policy, files).first { problem in
+            guard identity == old.identity else {
+                // Any certificate that is in date is better than an expired one.
+                return problem.kind == .outOfDate
+                    || !existing.contains(problem.kind) && !existing.contains(.outOfDate)
+            }
+            // A CRL always counts. Dropping the node's own authority would cut it off from its peers.
+            return problem.kind != .revoked && !existing.contains(problem.kind)
+                && hasPeers.load(ordering: .relaxed)
+        }
+        if let added { throw TLSError(line: added.description) }
     }
 }
 
-/// How a file looked: another one has another mark.
-private struct FileMark: Equatable {
-    let device, inode: UInt
-    let size, seconds, nanoseconds: Int
-
-    init?(_ path: String) {
-        var status = stat()
-        guard stat(path, &status) == 0 else { return nil }
-        (device, inode, size) = (UInt(status.st_dev), UInt(status.st_ino), Int(status.st_size))
-        (seconds, nanoseconds) = (status.st_mtim.tv_sec, status.st_mtim.tv_nsec)
+extension AuthorityBundle {
+    init?(ifAny file: inout PEMFile?, force: Bool = false) throws(TLSError) {
+        guard var present = file else { return nil }
+        defer { file = present }
+        try self.init(&present, force: force)
     }
 }
 
@@ -75,56 +174,28 @@ private struct FileMark: Equatable {
 /// them, so threads may share them.
 final class Context: @unchecked Sendable {
     let pointer: OpaquePointer
+    let identity: Identity
+    let policy: TrustPolicy
+    let expiries: [Expiry]
 
-    init(_ files: TLSFiles) throws(TLSError) {
-        guard let pointer = SSL_CTX_new(TLS_server_method()) else { throw TLSError("TLS") }
-        self.pointer = pointer
-        parley_tls_prepare(pointer)
+    init(_ identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) throws(TLSError) {
         ERR_clear_error()
-        // Nobody can type a passphrase into a service, and OpenSSL would ask at the terminal.
-        SSL_CTX_set_default_passwd_cb(pointer) { _, _, _, _ in -1 }
-        guard SSL_CTX_use_certificate_chain_file(pointer, files.certificate) == 1 else {
-            throw Self.fault("certificate", files.certificate)
+        guard let pointer = SSL_CTX_new(TLS_server_method()) else { throw TLSError("TLS") }
+        (self.pointer, self.identity, self.policy) = (pointer, identity, policy)
+        expiries = Expiry.all(of: identity, policy, files)
+        parley_tls_prepare(pointer)
+        guard identity.install(in: pointer) else {
+            throw TLSError("cannot use the certificate \(files.certificate)")
         }
-        guard SSL_CTX_use_PrivateKey_file(pointer, files.key, SSL_FILETYPE_PEM) == 1 else {
-            throw Self.fault("key", files.key)
-        }
-        // Sessions are only taken up again where the same clients are let in.
-        let name: StaticString = "parley"
-        _ = SSL_CTX_set_session_id_context(pointer, name.utf8Start, UInt32(name.utf8CodeUnitCount))
-        if let path = files.clientAuthorities { try ask(for: path) }
+        guard policy.requestsCertificates else { return }
+        // A resumed session would skip the verification, and its ticket holds no intermediates.
+        parley_tls_disable_resumption(pointer)
+        let authorities = [policy.clientBundle, policy.nodeBundle].flatMap { $0?.certificates ?? [] }
+        for authority in Set(authorities) { SSL_CTX_add_client_CA(pointer, authority.pointer) }
+        // A client without a certificate is let in, and known to have none.
+        SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, nil)
+        SSL_CTX_set_cert_verify_callback(pointer, { context, _ in TLSSession.verifyClient(context) }, nil)
     }
 
     deinit { SSL_CTX_free(pointer) }
-
-    /// Until when the server's certificate is good.
-    var certificateEnd: WallTime? {
-        var time = tm()
-        guard let certificate = SSL_CTX_get0_certificate(pointer),
-            ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &time) == 1
-        else { return nil }
-        return WallTime(milliseconds: Int64(timegm(&time)) * 1_000)
-    }
-
-    /// Asks clients for certificates of the authorities in a file. Who shows none is let in, and known not to
-    /// have shown one.
-    private func ask(for path: String) throws(TLSError) {
-        guard let names = SSL_load_client_CA_file(path), let store = SSL_CTX_get_cert_store(pointer),
-            X509_STORE_load_file(store, path) == 1
-        else { throw Self.fault("list of authorities", path) }
-        SSL_CTX_set_client_CA_list(pointer, names)
-        if parley_has_revocations(store) == 1 {
-            _ = X509_STORE_set_flags(store, UInt(X509_V_FLAG_CRL_CHECK))
-        }
-        SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, parley_without_revocations)
-    }
-
-    private static func fault(_ what: String, _ path: String) -> TLSError {
-        if access(path, R_OK) != 0 {
-            let reason = String(cString: strerror(errno))
-            ERR_clear_error()
-            return TLSError("cannot read the \(what) \(path): \(reason)")
-        }
-        return TLSError("cannot use the \(what) \(path)", fallback: "it is not PEM")
-    }
 }

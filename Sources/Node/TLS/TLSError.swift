@@ -5,17 +5,18 @@ public struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
     /// The line.
     public let description: String
 
-    init(_ description: String) { self.description = description }
+    init(line: String) { description = line }
 
     /// What OpenSSL says was wrong, behind what was tried.
-    init(_ attempt: String, fallback: String = "OpenSSL gives no reason") {
-        var reason: String?
-        // The first error of the queue is the cause, the others say what failed because of it.
-        while true {
-            let code = ERR_get_error()
-            guard code != 0 else { break }
-            if reason == nil, let text = ERR_reason_error_string(code) { reason = String(cString: text) }
+    init(_ attempt: String) {
+        description = "\(attempt): \(Self.takeReason() ?? "OpenSSL gives no reason")"
+    }
+
+    /// Empties the thread's error queue and returns its first entry, which is the cause of the others.
+    static func takeReason() -> String? {
+        defer { ERR_clear_error() }
+        return ERR_reason_error_string(ERR_peek_error()).flatMap {
+            ERR_peek_error() == 0 ? nil : String(cString: $0)
         }
-        description = "\(attempt): \(reason ?? fallback)"
     }
 }

@@ -1,5 +1,6 @@
 import COpenSSL
 public import Platform
+import Primitives
 import Synchronization
 
 /// The encryption of one connection, which writes to a socket that somebody else closes.
@@ -19,6 +20,7 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
             return nil
         }
         records.initialize(to: RecordSocket())
+        records.pointee.verification = Verification(policy: context.policy)
         SSL_set_bio(pointer, bio, bio)
         self.pointer = pointer
         self.records = records
@@ -50,7 +52,8 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         case done
         case wantsRead
         case wantsWrite
-        case failed
+        /// Without a reason if the client just went away.
+        case failed(String?)
     }
 
     /// Goes on with the handshake as far as it goes.
@@ -61,15 +64,49 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         switch SSL_get_error(pointer, answer) {
         case SSL_ERROR_WANT_READ: return .wantsRead
         case SSL_ERROR_WANT_WRITE: return .wantsWrite
-        default: return .failed
+        default:
+            let reason = TLSError.takeReason()
+            if let error = records.pointee.verification?.error {
+                return .failed("the client's certificate was rejected: \(error)")
+            }
+            return .failed(reason == "unexpected eof while reading" ? nil : reason)
         }
     }
 
-    /// Who the client is, if it has shown a certificate that holds.
-    var certificate: ClientCertificate? {
-        guard let found = SSL_get1_peer_certificate(pointer) else { return nil }
-        defer { X509_free(found) }
-        return ClientCertificate(found)
+    /// The verification of the client's certificate.
+    struct Verification {
+        let policy: TrustPolicy
+        var chain: [Certificate] = []
+        var verdict: TrustPolicy.Verdict?
+        var error: VerificationError?
+    }
+
+    /// Returns the `SSL` whose peer an `X509_STORE_CTX` verifies.
+    static func connection(verifiedIn context: OpaquePointer?) -> OpaquePointer? {
+        OpaquePointer(X509_STORE_CTX_get_ex_data(context, SSL_get_ex_data_X509_STORE_CTX_idx()))
+    }
+
+    /// The callback of `SSL_CTX_set_cert_verify_callback`.
+    static func verifyClient(_ context: OpaquePointer?) -> Int32 {
+        let records = RecordSocket.of(SSL_get_rbio(connection(verifiedIn: context)))
+        guard var verification = records.pointee.verification else { return 0 }
+        defer { records.pointee.verification = verification }
+        verification.chain = Certificate.presented(in: context)
+        do throws(VerificationError) {
+            verification.verdict = try verification.policy.verifyClient(verification.chain)
+            return 1
+        } catch {
+            verification.error = error
+            X509_STORE_CTX_set_error(context, error.code)
+            return 0
+        }
+    }
+
+    /// Registers the client's certificate after the handshake, and returns its identity.
+    func register(in open: inout OpenCertificates) -> ClientCertificate? {
+        guard let done = records.pointee.verification.take(), let verdict = done.verdict else { return nil }
+        records.pointee.accepted = open.add(done.chain, verdict, by: done.policy, at: Clock.now())
+        return verdict.identity
     }
 }
 
@@ -109,6 +146,9 @@ extension TLSSession.Reference {
         records.pointee.keepsBuffers = true
         parley_tls_keep_buffers(pointer)
     }
+
+    /// Whether the client's certificate has expired, was revoked or has lost its authority.
+    public var isWithdrawn: Bool { records.pointee.accepted?.isWithdrawn.load(ordering: .acquiring) == true }
 
     /// Whether the client has said that nothing more will come.
     public var hasEnded: Bool { SSL_get_shutdown(pointer) & SSL_RECEIVED_SHUTDOWN != 0 }

@@ -301,12 +301,23 @@ groups:
           impact: None. If all nodes are lost, so is what was written since the last backup.
           action: The node's log says why. Look at the place that --backup-to names.
       - alert: ParleyCertificateEnds
-        expr: parley_certificate_end_timestamp_seconds > 0 and parley_certificate_end_timestamp_seconds - time() < 14 * 86400
+        expr: >
+          (parley_certificate_end_timestamp_seconds > 0) - time() < 14 * 86400
+          or (parley_tls_expiry_timestamp_seconds{kind=~"intermediate|authority"} > 0) - time() < 14 * 86400
+          or (parley_tls_expiry_timestamp_seconds{kind="crl"} > 0) - time() < 3 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends within 14 days."
-          impact: None yet. Then clients and the other nodes will refuse to talk to this node.
-          action: Make a new one (parley certs), and write it to the files that the node was started with. It takes them up by itself.
+          summary: "A certificate or CA of {{ $labels.instance }} expires within 14 days, or a CRL within 3."
+          impact: None yet. An expired certificate or CA makes connections fail; an expired CRL misses later revocations.
+          action: parley doctor names the file. Replace it; the node reloads it.
+      - alert: ParleyTLSReloadFailed
+        expr: parley_tls_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has rejected its changed TLS files."
+          impact: None yet. It uses the previous files, and may fail after a restart.
+          action: parley doctor and the node's log give the reason. Correct the file.
       - alert: ParleyClockWrong
         expr: parley_clock_wrong == 1
         for: 5m

@@ -2,6 +2,7 @@ import ArgumentParser
 import Console
 import Glibc
 import Platform
+import Primitives
 import TLS
 
 /// Makes certificates for nodes and clients.
@@ -62,6 +63,7 @@ struct Certs: ParsableCommand {
         try system("cannot make \(folder)") { () throws(SystemError) in try Files.makeFolder(folder) }
         do {
             let authority = try authority(in: folder)
+            try checkExpiry(of: authority, in: folder)
             for holder in holders {
                 try write(
                     try authority.makeKeyPair(for: holder, days: days), as: "\(folder)/\(holder.name)")
@@ -69,6 +71,21 @@ struct Certs: ParsableCommand {
         } catch let error as TLSError {
             throw CommandFailure(.failure, error.description)
         }
+    }
+
+    /// Certificates expire with their authority at the latest.
+    private func checkExpiry(of authority: CertificateAuthority, in folder: String) throws(CommandFailure) {
+        let left = authority.expiry.milliseconds - Clock.wallTime().milliseconds
+        guard left > 0 else {
+            throw CommandFailure(
+                .failure, "the authority \(folder)/ca.crt has expired: create a new one in an empty directory"
+            )
+        }
+        let daysLeft = Int((left + 86_399_999) / 86_400_000)
+        guard daysLeft < days else { return }
+        Terminal.write(
+            "parley: the authority \(folder)/ca.crt expires within \(daysLeft) \(daysLeft == 1 ? "day" : "days"), "
+                + "so the new certificates do too, instead of after \(days) days\n", to: STDERR_FILENO)
     }
 
     private func holders() throws(CommandFailure) -> [CertificateAuthority.Holder] {

@@ -176,6 +176,12 @@ struct Serve: ParsableCommand {
                     + "(default: --tls-client-ca, or the system's)", valueName: "file"))
         var tlsCa: String?
 
+        @Option(
+            help: ArgumentHelp(
+                "A common or alternative name that makes a certificate a node's, such as *.parley.example; "
+                    + "may be repeated. (default: the organizational unit parley-node)", valueName: "name"))
+        var tlsPeerName: [String] = []
+
         @Flag(
             help: ArgumentHelp(
                 "Also serve who speaks plain HTTP, shows no certificate or does not know the cluster's key: "

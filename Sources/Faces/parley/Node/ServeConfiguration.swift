@@ -86,8 +86,9 @@ extension Serve.Encryption {
         let key = try environment.value(tlsKey, "PARLEY_TLS_KEY")
         let clients = try environment.value(tlsClientCa, "PARLEY_TLS_CLIENT_CA")
         let authorities = try environment.value(tlsCa, "PARLEY_TLS_CA")
+        let peerNames = environment.list(tlsPeerName, "PARLEY_TLS_PEER_NAME")
         guard let certificate, let key else {
-            guard certificate == nil, key == nil, clients == nil, authorities == nil else {
+            guard certificate == nil, key == nil, clients == nil, authorities == nil, peerNames.isEmpty else {
                 throw .usage("for TLS, --tls-cert and --tls-key are needed, both")
             }
             return nil
@@ -95,6 +96,7 @@ extension Serve.Encryption {
         var files = TLSFiles(certificate: certificate, key: key)
         files.clientAuthorities = clients
         files.authorities = authorities
+        files.peerNames = peerNames
         return files
     }
 }
@@ -131,6 +133,7 @@ extension Serve {
             environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
         configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
         configuration.tls = files
+        configuration.tls?.hasClusterKey = configuration.clusterKeyFile != nil
         configuration.allowsInsecure =
             encryption.allowInsecure || environment["PARLEY_ALLOW_INSECURE"] != nil
         let heartbeat = try span(

@@ -26,7 +26,7 @@ final class SecretFiles: Sendable {
 
     /// `report` is called on the thread.
     init(
-        _ secrets: ServerSecrets?, peerCredentials: PeerCredentials?, keyFile: String?, keys: [SharedKey],
+        _ secrets: ServerSecrets?, keyFile: String?, keys: [SharedKey],
         log: RedirectedOutput?, report: @escaping @Sendable (News) -> Void
     ) throws(SystemError) {
         let commands = try Mailbox<Command>(capacity: 16)
@@ -34,7 +34,7 @@ final class SecretFiles: Sendable {
         // What came through a pipe comes only once.
         let keyFile = keyFile.flatMap { isRegularFile($0) ? $0 : nil }
         let loop = SecretLoop(
-            secrets: secrets, peerCredentials: peerCredentials, keyFile: keyFile, keys: keys, log: log,
+            secrets: secrets, keyFile: keyFile, keys: keys, log: log,
             commands: commands, report: report)
         thread = Mutex(try startThread(named: "secrets", owning: loop) { $0.run() })
     }
@@ -55,7 +55,6 @@ private struct SecretLoop: ~Copyable {
     private static let interval = Instant.Span.seconds(2)
 
     let secrets: ServerSecrets?
-    let peerCredentials: PeerCredentials?
     let keyFile: String?
     var keys: [SharedKey]
     let log: RedirectedOutput?
@@ -107,11 +106,9 @@ private struct SecretLoop: ~Copyable {
     /// Takes over the valid files. Returns what is wrong with the others, or an empty string.
     private mutating func readSecrets(evenIfUnchanged: Bool) -> String {
         var faults: [String] = []
-        do throws(TLSError) {
-            if try secrets?.refresh(force: evenIfUnchanged) == true { report(.certificates) }
-            if let fault = peerCredentials?.refresh() { faults.append(fault) }
-        } catch {
-            faults.append(error.description)
+        if let reload = secrets?.refresh(force: evenIfUnchanged) {
+            if reload.hasChanged { report(.certificates) }
+            if let failure = reload.failure { faults.append(failure) }
         }
         do throws(StartError) {
             if let keyFile {

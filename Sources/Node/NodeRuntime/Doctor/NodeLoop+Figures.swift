@@ -55,9 +55,7 @@ extension NodeLoop {
             ClockFigures(
                 correction: clockWatch.isWrong ? .microseconds(Int(clockWatch.correction)) : .zero),
         ]
-        if let files = configuration.tls, let end = secrets?.certificateEnd {
-            figures.append(CertificateFigures(file: files.certificate, end: end))
-        }
+        figures += secrets?.figures(hasPeers: !roster.peers.isEmpty) ?? []
         if let clock = backupClock { figures.append(clock.figures(since: startedAt, at: now)) }
         return figures
     }

@@ -5,6 +5,7 @@ import Links
 import NodeCore
 import Primitives
 import Replication
+import TLS
 
 extension NodeLoop {
     func take(_ input: NodeInput) {
@@ -32,7 +33,11 @@ extension NodeLoop {
 
     private func take(_ news: SecretFiles.News) {
         switch news {
-        case .certificates: report(.notice("the files for TLS have changed: new connections use them"))
+        case .certificates:
+            report(.notice("the files for TLS have changed: new connections use them"))
+            for problem in secrets?.problems(hasPeers: !roster.peers.isEmpty) ?? [] {
+                report(.warning(problem.description))
+            }
         case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
         case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
         case .keys(let keys):

@@ -55,7 +55,9 @@ private func start(
     let signals = try starting { try SignalSource([.terminate, .interrupt, .hangUp]) }
     let gate = Gate(configuration)
     let secrets = try configuration.tls.map(readSecrets)
-    let handshakes = try starting { try secrets.map { try Handshakes($0) } }
+    let handshakes = try starting { try secrets.map { try Handshakes($0) { report(.warning($0)) } } }
+    let hasPeers = configuration.members.count > 1 || !configuration.joinURLs.isEmpty
+    for problem in secrets?.problems(hasPeers: hasPeers) ?? [] { report(.warning(problem.description)) }
     defer { handshakes?.stop() }
     var server = try starting {
         try makeServer(configuration, httpLimits(configuration.memory), gate, handshakes, report)
@@ -196,13 +198,12 @@ private func run(
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
     let headers = peerHeaders(configuration, roster)
-    let credentials = configuration.tls.flatMap { PeerCredentials($0) }
     let peers = try PeerTransport(
         headers: headers + Gate.proof(of: configuration.clusterKeys),
-        files: (credentials?.files ?? configuration.tls)?.clientFiles ?? ClientFiles()
+        files: secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     ) { mailbox.deliver(.peer($0)) }
     let secretFiles = try SecretFiles(
-        secrets, peerCredentials: credentials, keyFile: configuration.clusterKeyFile,
+        secrets, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
     ) { news in
         if case .keys(let keys) = news { _ = peers.post(.say(headers: headers + Gate.proof(of: keys))) }

@@ -1,5 +1,4 @@
 import API
-import Curl
 import HTTP
 import HTTPServer
 import Links
@@ -25,6 +24,8 @@ final class Gate: Sendable {
     private let speaksTLS: Bool
     /// Whether clients have to show certificates, unless users are asked for.
     let asksClients: Bool
+    /// Whether nodes are recognised by their certificates.
+    private let identifiesPeers: Bool
     /// One for each of the cluster's keys.
     private let proofs: Mutex<[[UInt8]]>
     /// Whether everybody has to say by a token, a password or a certificate which user he is.
@@ -49,6 +50,7 @@ final class Gate: Sendable {
                 version: parleyVersion))
         speaksTLS = configuration.tls != nil
         asksClients = configuration.tls?.clientAuthorities != nil
+        identifiesPeers = configuration.tls?.identifiesPeers == true
         allowsInsecure = configuration.allowsInsecure
         listen = configuration.listen
         let host = SocketAddress.split(listen)?.host ?? ""
@@ -113,7 +115,7 @@ final class Gate: Sendable {
     func isProvenPeer(_ request: Request, from visitor: Visitor) -> Bool {
         if visitor.certificate?.isNode == true { return true }
         let proofs = proofs.withLock { $0 }
-        guard !proofs.isEmpty else { return !asksClients }
+        guard !proofs.isEmpty else { return !identifiesPeers }
         let shown = request.field("parley-peer-proof") ?? []
         return proofs.contains { Secret.isSame(shown, $0) }
     }
@@ -135,21 +137,10 @@ final class Gate: Sendable {
         if !speaksTLS { notes.append("requests come in plain text: see `parley certs --help`") }
         if !asksClients, !asksUsers {
             notes.append("everybody who reaches \(listen) can read and change everything: see /help/security")
-        } else if !asksClients, !hasKeys {
+        } else if !identifiesPeers, !hasKeys {
             notes.append(
                 "everybody who reaches \(listen) can act as a node: --cluster-key-file prevents that")
         }
         return notes
-    }
-}
-
-extension TLSFiles {
-    /// What the node shows to others, and how it knows them.
-    var clientFiles: ClientFiles {
-        var files = ClientFiles()
-        files.authorities = authorities ?? clientAuthorities
-        files.certificate = certificate
-        files.key = key
-        return files
     }
 }

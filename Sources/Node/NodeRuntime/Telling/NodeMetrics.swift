@@ -35,7 +35,7 @@ struct NodeMetrics {
     private let commits: Metrics.Histogram
     private let expiredLeases: Metrics.Counter
     private let late: Metrics.Gauge
-    private let certificateEnd: Metrics.Gauge
+    private let certificates: CertificateMetrics
     private let consistency: ConsistencyMetrics
     private var status: StatusMetrics
     private let watches: WatchMetrics
@@ -107,9 +107,7 @@ struct NodeMetrics {
             in: metrics.family(
                 "parley_late_seconds_total", .total,
                 help: "How much too late the node turned to what was due, where it was over 0.1 s."))
-        certificateEnd = metrics.gauge(
-            "parley_certificate_end_timestamp_seconds",
-            help: "When the node's certificate ends, in seconds since 1970; 0 if it has none.")
+        certificates = CertificateMetrics(&metrics)
         consistency = ConsistencyMetrics(&metrics)
         watches = WatchMetrics(&metrics)
         gossip = GossipMetrics(&metrics)
@@ -160,11 +158,8 @@ struct NodeMetrics {
     /// Notes which faults act, and what they did.
     mutating func note(_ table: FaultTable) { faults.set(table, in: &metrics) }
 
-    /// Notes how long the node's certificate is good.
-    mutating func note(_ secrets: ServerSecrets) {
-        let end = secrets.certificateEnd.map { Double($0.milliseconds) / 1_000 }
-        metrics.set(certificateEnd, to: end ?? 0)
-    }
+    /// Records when certificates and CRLs expire.
+    mutating func note(_ secrets: ServerSecrets) { certificates.set(secrets, in: &metrics) }
 
     /// Notes how the backups are that the node keeps.
     mutating func note(_ clock: BackupClock, since start: Instant, at now: Instant) {

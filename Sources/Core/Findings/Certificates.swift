@@ -1,0 +1,66 @@
+package import Primitives
+
+/// A certificate or CRL that a node uses, and when it expires.
+package struct CertificateFigures: Judged {
+    /// What expires.
+    package enum Kind: String {
+        case certificate
+        case intermediate = "intermediate certificate"
+        case authority = "certificate authority"
+        case crl = "revocation list (CRL)"
+    }
+
+    private let kind: Kind
+    private let subject, file: String
+    private let end: WallTime
+
+    /// `subject` is the issuer for a CRL, and `end` its next update.
+    package init(_ kind: Kind = .certificate, subject: String = "", file: String, end: WallTime) {
+        (self.kind, self.subject, self.file, self.end) = (kind, subject, file, end)
+    }
+
+    package func findings(by witness: Witness) -> [Finding] {
+        let left = Instant.Span.zero - witness.since(end)
+        // CRLs are often issued for a week.
+        guard left < .seconds((kind == .crl ? 3 : 14) * 86_400) else { return [] }
+        let hasExpired = left <= .zero
+        let name = kind == .certificate ? "of" : "\(subject) on"
+        let time = hasExpired ? "expired \(words(witness.since(end))) ago" : "expires in \(words(left))"
+        let effect =
+            switch kind {
+            case .certificate, .intermediate: "Once it has expired, clients and other nodes reject this node."
+            case .authority: "Once it has expired, all certificates that it has issued are rejected."
+            case .crl: "Its entries stay in force, but later revocations are unknown to this node."
+            }
+        let command = kind == .crl ? "crl -nextupdate -noout -in" : "storeutl -noout -text -certs"
+        return [
+            Finding(
+                .certificateEnds, hasExpired ? .critical : .warning,
+                "The \(kind.rawValue) \(name) \(witness.node) \(time).", on: [witness.node],
+                [Fact("ends", end), Fact("file", file)], effect: effect,
+                next: "openssl \(command) \(quoted(file))  # replace it; the node reloads the file")
+        ]
+    }
+}
+
+/// A certificate that others would reject, or changed TLS files that a node has rejected.
+package struct InvalidCertificateFigures: Judged {
+    private let reason: String
+    private let isInUse: Bool
+
+    /// `isInUse` is false for a rejected reload.
+    package init(reason: String, isInUse: Bool) { (self.reason, self.isInUse) = (reason, isInUse) }
+
+    package func findings(by witness: Witness) -> [Finding] {
+        [
+            Finding(
+                .certificateInvalid, isInUse ? .critical : .warning,
+                isInUse ? "On \(witness.node), \(reason)." : "\(witness.node) did not reload: \(reason).",
+                on: [witness.node], [Fact("reason", reason)],
+                effect: isInUse
+                    ? "Other nodes or clients reject its connections."
+                    : "It uses the previous files until it restarts.",
+                next: "systemctl reload parley  # on \(witness.node), after correcting the file")
+        ]
+    }
+}

@@ -1,0 +1,69 @@
+import Platform
+import Primitives
+import Synchronization
+
+/// A client's verified chain, shared by all its open connections.
+final class AcceptedChain: Sendable {
+    /// Set when the chain is no longer valid, or no longer stands for the same node or user.
+    let isWithdrawn = Atomic<Bool>(false)
+}
+
+/// The client certificates of open connections. Each is verified again when it expires or the authorities
+/// change.
+struct OpenCertificates {
+    private struct Key: Hashable {
+        let certificates: [Certificate]
+        let identity: ClientCertificate?
+    }
+
+    private struct Entry {
+        /// Nil once its last connection has closed.
+        weak var chain: AcceptedChain?
+        var expiry: WallTime
+        var policy: TrustPolicy
+    }
+
+    private static let interval = Instant.Span.milliseconds(500)
+    /// Limits how long new handshakes wait after a reload.
+    private static let batchSize = 64
+
+    private var entries: [Key: Entry] = [:]
+    /// When ``check(against:at:)`` is due.
+    private(set) var deadline = Instant.never
+
+    /// Records a completed handshake. The connection has to keep the result.
+    mutating func add(
+        _ certificates: [Certificate], _ verdict: TrustPolicy.Verdict, by policy: TrustPolicy, at now: Instant
+    ) -> AcceptedChain {
+        deadline = min(deadline, now + Self.interval)
+        let key = Key(certificates: certificates, identity: verdict.identity)
+        let chain = entries[key]?.chain ?? AcceptedChain()
+        entries[key] = Entry(chain: chain, expiry: verdict.expiry, policy: policy)
+        return chain
+    }
+
+    /// Marks the chains that are no longer accepted, and returns the reason for each.
+    mutating func check(against policy: TrustPolicy, at now: Instant) -> [String] {
+        let time = Clock.wallTime()
+        let due = entries.filter { $1.chain == nil || $1.policy !== policy || $1.expiry <= time }
+        var (reasons, budget) = ([String](), Self.batchSize)
+        for (key, entry) in due where budget > 0 {
+            entries[key] = nil
+            guard let chain = entry.chain else { continue }
+            budget -= 1
+            do throws(VerificationError) {
+                let verdict = try policy.verifyClient(key.certificates)
+                if verdict.identity == key.identity {
+                    entries[key] = Entry(chain: chain, expiry: verdict.expiry, policy: policy)
+                    continue
+                }
+                reasons.append("its role has changed (\(key.certificates[0].displayName))")
+            } catch {
+                reasons.append(error.description)
+            }
+            chain.isWithdrawn.store(true, ordering: .releasing)
+        }
+        deadline = entries.isEmpty ? .never : budget == 0 ? now : now + Self.interval
+        return reasons
+    }
+}

@@ -1,0 +1,163 @@
+import COpenSSL
+import Platform
+import Primitives
+import Synchronization
+
+/// The client side of TLS for connections that libcurl makes: presents a certificate, and verifies servers
+/// by the same rules as clients. libcurl still checks the host name.
+public final class OutboundTLS: Sendable {
+    private enum Source {
+        case node(ServerSecrets)
+        case files(Files)
+    }
+
+    /// Files that are read again when they change. The last valid content stays in use.
+    private struct Files {
+        var certificate, key, authorities, otherLists: PEMFile?
+        var identity: Identity?
+        var policy: TrustPolicy?
+        var failure: String?
+        var nextRefresh = Instant.zero
+
+        mutating func refreshIdentity() {
+            guard var certificate, var key, certificate.hasChanged || key.hasChanged else { return }
+            identity = (try? Identity(certificate: &certificate, key: &key)) ?? identity
+            (self.certificate, self.key) = (certificate, key)
+        }
+
+        mutating func refresh() {
+            nextRefresh = Clock.now() + .seconds(1)
+            if identity != nil { refreshIdentity() }
+            guard let file = authorities, file.hasChanged || otherLists?.hasChanged == true else { return }
+            do throws(TLSError) {
+                policy = try TrustPolicy(
+                    nodes: try AuthorityBundle(ifAny: &authorities),
+                    clients: try AuthorityBundle(ifAny: &otherLists))
+                failure = nil
+            } catch {
+                failure = error.description
+            }
+        }
+    }
+
+    /// What a connection's server was last verified by, and until when that holds.
+    private final class Verified {
+        weak var store: TrustStore?
+        var expiry = WallTime(milliseconds: 0)
+    }
+
+    /// The slot of an `SSL` that holds its ``Verified``.
+    private static let slot = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL, 0, nil, nil, nil) {
+        _, data, _, _, _, _ in
+        if let data { Unmanaged<AnyObject>.fromOpaque(data).release() }
+    }
+
+    /// Whether it has authorities. If not, libcurl verifies servers by the system's.
+    public let hasAuthorities: Bool
+    /// Whether it presents a certificate. If not, that is left to libcurl, which can ask for a passphrase.
+    public let hasIdentity: Bool
+    private let source: Mutex<Source>
+
+    /// Uses what a node has validated.
+    public init(_ secrets: ServerSecrets) {
+        (hasAuthorities, hasIdentity) = (secrets.context.policy.nodes != nil, true)
+        source = Mutex(.node(secrets))
+    }
+
+    /// Uses files. Of `revocations`, only the CRLs count.
+    public init(authorities: String?, revocations: String? = nil, certificate: String?, key: String?) {
+        var files = Files(
+            certificate: certificate.map { PEMFile("certificate", $0) },
+            key: (key ?? certificate).map { PEMFile("key", $0) },
+            authorities: authorities.map { PEMFile("list of authorities", $0) },
+            otherLists: revocations.map { PEMFile("list of authorities", $0) })
+        if files.certificate?.isRegular == true, files.key?.isRegular == true { files.refreshIdentity() }
+        (hasAuthorities, hasIdentity) = (authorities != nil, files.identity != nil)
+        source = Mutex(.files(files))
+    }
+
+    /// Prepares the `SSL_CTX` of a new connection, which must not resume a session or outlive this object
+    /// while it connects. Returns the reason if that fails.
+    public func configure(_ context: UnsafeMutableRawPointer) -> String? {
+        let (context, current) = (OpaquePointer(context), current(isConnecting: true))
+        if let identity = current.identity, !identity.install(in: context) {
+            return TLSError("cannot use the client certificate").description
+        }
+        guard hasAuthorities else { return nil }
+        guard current.store != nil else { return current.failure ?? "there are no authorities" }
+        SSL_CTX_set_cert_verify_callback(
+            context,
+            { context, owner in
+                guard let owner else { return 0 }
+                return Unmanaged<OutboundTLS>.fromOpaque(owner).takeUnretainedValue().verifyHandshake(context)
+            }, Unmanaged.passUnretained(self).toOpaque())
+        return nil
+    }
+
+    /// Returns why the server of an open connection (an `SSL`) is no longer accepted, or nil. Verifies only
+    /// after an expiry or a change of the authorities.
+    public func recheck(_ connection: UnsafeMutableRawPointer) -> String? {
+        let connection = OpaquePointer(connection)
+        let (verified, store) = (Self.verified(connection), current(isConnecting: false).store)
+        let now = Clock.wallTime()
+        if verified.store === store, now < verified.expiry { return nil }
+        do throws(VerificationError) {
+            if let store {
+                verified.expiry = try store.verify(
+                    Certificate.all(in: SSL_get_peer_cert_chain(connection)), for: .server)
+                verified.store = store
+            } else if let first = Certificate.all(in: SSL_get0_verified_chain(connection))
+                .min(by: { $0.notAfter < $1.notAfter })
+            {
+                verified.expiry = first.notAfter
+                guard now < first.notAfter else {
+                    throw VerificationError(code: X509_V_ERR_CERT_HAS_EXPIRED, subject: first.displayName)
+                }
+            }
+            return nil
+        } catch {
+            return "SSL certificate problem: \(error)"
+        }
+    }
+
+    private func verifyHandshake(_ context: OpaquePointer?) -> Int32 {
+        guard let store = current(isConnecting: false).store else { return 0 }
+        do throws(VerificationError) {
+            let expiry = try store.verify(Certificate.presented(in: context), for: .server)
+            let verified = Self.verified(TLSSession.connection(verifiedIn: context))
+            (verified.store, verified.expiry) = (store, expiry)
+            source.withLock {
+                if case .node(let secrets) = $0 { secrets.hasPeers.store(true, ordering: .relaxed) }
+            }
+            return 1
+        } catch {
+            X509_STORE_CTX_set_error(context, error.code)
+            return 0
+        }
+    }
+
+    private func current(isConnecting: Bool) -> (identity: Identity?, store: TrustStore?, failure: String?) {
+        source.withLock { source in
+            switch source {
+            case .node(let secrets):
+                let context = secrets.context
+                return (context.identity, context.policy.nodes, nil)
+            case .files(var files):
+                if isConnecting || files.nextRefresh <= Clock.now() {
+                    files.refresh()
+                    source = .files(files)
+                }
+                return (files.identity, files.policy?.nodes, files.failure)
+            }
+        }
+    }
+
+    private static func verified(_ connection: OpaquePointer?) -> Verified {
+        if let data = SSL_get_ex_data(connection, slot) {
+            return Unmanaged<Verified>.fromOpaque(data).takeUnretainedValue()
+        }
+        let verified = Verified()
+        SSL_set_ex_data(connection, slot, Unmanaged.passRetained(verified).toOpaque())
+        return verified
+    }
+}

@@ -1,0 +1,100 @@
+import COpenSSL
+import Primitives
+
+/// Decides whether a certificate is valid, and whether it is a node's or a user's. A reload creates a new one.
+final class TrustPolicy: Sendable {
+    /// An accepted client certificate.
+    struct Verdict {
+        /// Nil if it is neither a node nor a user: the client is treated as if it had sent none.
+        var identity: ClientCertificate?
+        /// When it has to be verified again.
+        var expiry = WallTime(milliseconds: .max)
+    }
+
+    /// The content of `--tls-ca` and of `--tls-client-ca`.
+    let nodeBundle, clientBundle: AuthorityBundle?
+    /// Nil: the system's authorities for servers, and none for clients.
+    let nodes: TrustStore?
+    private let clients: TrustStore?
+    private let peerNames: [String]
+
+    init(nodes: AuthorityBundle?, clients: AuthorityBundle?, peerNames: [String] = []) throws(TLSError) {
+        (nodeBundle, clientBundle, self.peerNames) = (nodes, clients, peerNames)
+        // A revocation counts in whichever file it is.
+        let lists = (nodes?.revocationLists ?? []) + (clients?.revocationLists ?? [])
+        func store(_ bundle: AuthorityBundle?) throws(TLSError) -> TrustStore? {
+            guard let bundle else { return nil }
+            return try TrustStore(bundle.certificates, revocationLists: lists)
+        }
+        let clientStore = try store(clients)
+        (self.clients, self.nodes) = (clientStore, try store(nodes) ?? clientStore)
+    }
+
+    /// Whether certificates identify nodes or users.
+    var identifiesClients: Bool { clients != nil || !peerNames.isEmpty }
+
+    /// Whether clients are asked for a certificate, if only to turn away a revoked node.
+    var requestsCertificates: Bool { identifiesClients || nodeBundle?.revocationLists.isEmpty == false }
+
+    /// Verifies a client's chain, leaf first.
+    func verifyClient(_ chain: [Certificate]) throws(VerificationError) -> Verdict {
+        guard let leaf = chain.first else { return Verdict() }
+        guard identifiesClients else { return try rejectIfWithdrawn(chain) }
+        let name = leaf.subject(NID_commonName).last
+        let asNode = verify(chain, by: nodes)
+        if hasNodeName(leaf), case .success(let expiry) = asNode {
+            let node = ClientCertificate(name: name ?? leaf.alternativeNames.first ?? "", isNode: true)
+            return Verdict(identity: node, expiry: expiry)
+        }
+        switch (clients === nodes ? asNode : verify(chain, by: clients), asNode) {
+        case (.success(let expiry), _):
+            let user = ClientCertificate(name: name ?? "", isNode: false)
+            return Verdict(identity: Self.hasNodeUnit(leaf) ? nil : user, expiry: expiry)
+        case (_, .success(let expiry)): return Verdict(expiry: expiry)
+        case (.failure(let asClient), .failure(let asNode)):
+            throw asClient.isUnknownIssuer ? asNode : asClient
+        }
+    }
+
+    /// Whether the certificate's names are those of a node, whoever has issued it.
+    func hasNodeName(_ leaf: Certificate) -> Bool {
+        guard !peerNames.isEmpty else { return Self.hasNodeUnit(leaf) }
+        let names = leaf.subject(NID_commonName) + leaf.alternativeNames
+        defer { ERR_clear_error() }
+        return peerNames.contains { pattern in
+            names.contains { Self.matches($0, pattern) } || X509_check_ip_asc(leaf.pointer, pattern, 0) == 1
+        }
+    }
+
+    /// `*.` in the pattern stands for one label. A wildcard in the certificate has no special meaning.
+    private static func matches(_ name: String, _ pattern: String) -> Bool {
+        guard pattern.hasPrefix("*.") else { return name.utf8.elementsEqual(pattern.utf8) }
+        let suffix = name.utf8.drop { $0 != UInt8(ascii: ".") && $0 != UInt8(ascii: "/") }
+        return suffix.count < name.utf8.count && suffix.elementsEqual(pattern.utf8.dropFirst())
+    }
+
+    private static func hasNodeUnit(_ leaf: Certificate) -> Bool {
+        leaf.subject(NID_organizationalUnitName).contains(ClientCertificate.nodeUnit)
+    }
+
+    /// Without client authorities, other certificates than revoked or expired ones of nodes are ignored.
+    private func rejectIfWithdrawn(_ chain: [Certificate]) throws(VerificationError) -> Verdict {
+        switch verify(chain, by: nodes, for: .any) {
+        case .success(let expiry): return Verdict(expiry: expiry)
+        case .failure(let error) where error.isUnknownIssuer: return Verdict()
+        case .failure(let error): throw error
+        }
+    }
+
+    private func verify(
+        _ chain: [Certificate], by store: TrustStore?, for purpose: TrustStore.Purpose = .client
+    ) -> Result<WallTime, VerificationError> {
+        Result { () throws(VerificationError) in
+            guard let store else {
+                let code = X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
+                throw VerificationError(code: code, subject: chain[0].displayName)
+            }
+            return try store.verify(chain, for: purpose)
+        }
+    }
+}

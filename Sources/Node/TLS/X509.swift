@@ -1,0 +1,176 @@
+// Owners of OpenSSL's objects. None is changed after it has been shared, so threads may use them together.
+
+import COpenSSL
+import Glibc
+import Primitives
+
+final class Certificate: @unchecked Sendable, Hashable {
+    let pointer: OpaquePointer
+
+    init(owning pointer: OpaquePointer) { self.pointer = pointer }
+
+    deinit { X509_free(pointer) }
+
+    /// Returns the certificates of a `STACK_OF(X509)`.
+    static func all(in stack: OpaquePointer?) -> [Certificate] {
+        (0..<max(0, OPENSSL_sk_num(stack))).compactMap { retain(OpaquePointer(OPENSSL_sk_value(stack, $0))) }
+    }
+
+    /// Returns the chain that a peer has sent, leaf first, from inside a verification callback.
+    static func presented(in context: OpaquePointer?) -> [Certificate] {
+        guard let leaf = retain(X509_STORE_CTX_get0_cert(context)) else { return [] }
+        return [leaf] + all(in: X509_STORE_CTX_get0_untrusted(context)).filter { $0 != leaf }
+    }
+
+    private static func retain(_ pointer: OpaquePointer?) -> Certificate? {
+        guard let pointer, X509_up_ref(pointer) == 1 else { return nil }
+        return Certificate(owning: pointer)
+    }
+
+    /// Lends certificates to OpenSSL as a `STACK_OF(X509)`.
+    static func withStack<Result>(
+        of certificates: some Sequence<Certificate>, _ body: (OpaquePointer?) -> Result
+    ) -> Result {
+        let stack = OPENSSL_sk_new_null()
+        defer { OPENSSL_sk_free(stack) }
+        for certificate in certificates { OPENSSL_sk_push(stack, UnsafeRawPointer(certificate.pointer)) }
+        return withExtendedLifetime(certificates) { body(stack) }
+    }
+
+    static func == (left: Certificate, right: Certificate) -> Bool {
+        X509_cmp(left.pointer, right.pointer) == 0
+    }
+
+    func hash(into hasher: inout Hasher) {
+        let serial = X509_get0_serialNumber(pointer)
+        hasher.combine(
+            bytes: .init(start: ASN1_STRING_get0_data(serial), count: Int(ASN1_STRING_length(serial))))
+    }
+
+    var notBefore: WallTime { wallTime(X509_get0_notBefore(pointer)) ?? WallTime(milliseconds: 0) }
+    var notAfter: WallTime { wallTime(X509_get0_notAfter(pointer)) ?? WallTime(milliseconds: 0) }
+
+    /// Identifies the certificate in a log line: its subject, or else its first alternative name.
+    var displayName: String {
+        let subject = format(X509_get_subject_name(pointer))
+        guard subject.isEmpty, let name = alternativeNames.first else { return subject }
+        return String(decoding: name.utf8.prefix(128).filter { (33..<127).contains($0) }, as: UTF8.self)
+    }
+
+    /// Returns the values of one attribute of the subject, such as `NID_commonName`.
+    func subject(_ attribute: Int32) -> [String] {
+        let subject = X509_get_subject_name(pointer)
+        var values: [String] = []
+        var index = X509_NAME_get_index_by_NID(subject, attribute, -1)
+        while index >= 0 {
+            if let value = text(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, index))) {
+                values.append(value)
+            }
+            index = X509_NAME_get_index_by_NID(subject, attribute, index)
+        }
+        return values
+    }
+
+    /// The DNS names and URIs among the subject alternative names.
+    var alternativeNames: [String] {
+        guard let names = OpaquePointer(X509_get_ext_d2i(pointer, NID_subject_alt_name, nil, nil)) else {
+            return []
+        }
+        defer { GENERAL_NAMES_free(names) }
+        return (0..<OPENSSL_sk_num(names)).compactMap { index in
+            var type: Int32 = 0
+            let name = OPENSSL_sk_value(names, index).assumingMemoryBound(to: GENERAL_NAME.self)
+            guard let value = GENERAL_NAME_get0_value(name, &type), type == GEN_DNS || type == GEN_URI else {
+                return nil
+            }
+            return text(value.assumingMemoryBound(to: ASN1_STRING.self))
+        }
+    }
+}
+
+final class PrivateKey: @unchecked Sendable {
+    let pointer: OpaquePointer
+
+    init(owning pointer: OpaquePointer) { self.pointer = pointer }
+
+    deinit { EVP_PKEY_free(pointer) }
+
+    func belongs(to certificate: Certificate) -> Bool {
+        defer { ERR_clear_error() }
+        return X509_check_private_key(certificate.pointer, pointer) == 1
+    }
+}
+
+/// A certificate revocation list (CRL).
+final class RevocationList: @unchecked Sendable, Equatable {
+    let pointer: OpaquePointer
+
+    init(owning pointer: OpaquePointer) { self.pointer = pointer }
+
+    deinit { X509_CRL_free(pointer) }
+
+    static func == (left: RevocationList, right: RevocationList) -> Bool {
+        X509_CRL_match(left.pointer, right.pointer) == 0
+    }
+
+    var nextUpdate: WallTime? { wallTime(X509_CRL_get0_nextUpdate(pointer)) }
+    var issuerName: String { format(X509_CRL_get_issuer(pointer)) }
+
+    /// Whether the list names the certificate. The signature distinguishes authorities with the same name.
+    func revokes(_ certificate: Certificate, issuedBy issuer: Certificate?) -> Bool {
+        var entry: OpaquePointer?
+        guard X509_CRL_get0_by_cert(pointer, &entry, certificate.pointer) == 1 else { return false }
+        defer { ERR_clear_error() }
+        return issuer.map { X509_CRL_verify(pointer, X509_get0_pubkey($0.pointer)) != 0 } ?? true
+    }
+}
+
+/// A certificate with its intermediates and its private key.
+struct Identity: Sendable, Equatable {
+    /// Leaf first.
+    let chain: [Certificate]
+    private let key: PrivateKey
+
+    var leaf: Certificate { chain[0] }
+
+    init(certificate: inout PEMFile, key: inout PEMFile, force: Bool = false) throws(TLSError) {
+        var chain = try certificate.read(force: force).certificates()
+        let privateKey = try key.read(force: force).privateKey()
+        guard let index = chain.firstIndex(where: privateKey.belongs) else {
+            throw TLSError(
+                line: "cannot use \(key.description): key values mismatch with \(certificate.description)")
+        }
+        chain.insert(chain.remove(at: index), at: 0)
+        (self.chain, self.key) = (chain, privateKey)
+    }
+
+    static func == (left: Identity, right: Identity) -> Bool { left.chain == right.chain }
+
+    /// Makes an `SSL_CTX` present it. Fails for a key that is too weak, for example.
+    func install(in context: OpaquePointer) -> Bool {
+        Certificate.withStack(of: chain.dropFirst()) {
+            SSL_CTX_use_cert_and_key(context, leaf.pointer, key.pointer, $0, 1) == 1
+        }
+    }
+}
+
+private func wallTime(_ time: UnsafePointer<ASN1_TIME>?) -> WallTime? {
+    var parts = tm()
+    guard let time, ASN1_TIME_to_tm(time, &parts) == 1 else { return nil }
+    return WallTime(milliseconds: Int64(timegm(&parts)) * 1_000)
+}
+
+private func text(_ string: UnsafePointer<ASN1_STRING>?) -> String? {
+    var bytes: UnsafeMutablePointer<UInt8>?
+    let count = ASN1_STRING_to_UTF8(&bytes, string)
+    guard count >= 0, let bytes else { return nil }
+    defer { CRYPTO_free(bytes, #file, #line) }
+    return String(decoding: UnsafeBufferPointer(start: bytes, count: Int(count)), as: UTF8.self)
+}
+
+/// Formats a distinguished name, with control characters escaped.
+private func format(_ name: OpaquePointer?) -> String {
+    withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { buffer in
+        X509_NAME_oneline(name, buffer.baseAddress, 256).map { String(cString: $0) } ?? ""
+    }
+}
