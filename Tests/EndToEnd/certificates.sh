@@ -34,11 +34,11 @@ start_tls() { start "$1" --tls-cert "n$1.crt" --tls-key "n$1.key" --tls-ca "node
 as() { curl -s -m 5 --cert "$1.crt" --key "$1.key" "$(url "$2")$3" "${@:4}"; } # as NAME NODE PATH [ARG...]
 code() { as "$@" | jq -r .code; }
 rejected() { ! as "$1" 1 /version >/dev/null; }
-logged() { within 10 grep -qE "$2" "n$1.log"; }
-finding() { as alice "$1" /doctor | jq -c '.. | objects | select(.kind? == "'"$2"'")' | grep -qE "$3"; }
+logged() { within 10 grep -qsE "$2" "n$1.log"; }
+finding() { as alice "$1" /doctor | jq -e --arg code "$2" --arg text "$3" 'any(.findings[]; .code == $code and (.detail | test($text)))' >/dev/null; }
 metric() { as alice 1 /metrics | awk -v name="$1" '$1 == name { print $2 }'; }
 expiry() { date -d "$(openssl "$@" -noout | cut -d= -f2)" +%s; }
-watch_as() { as "$1" 1 "/watch?prefix=$1" -m 60 -N -D "$1.head" >/dev/null & PID[$1]=$!; within 5 test -s "$1.head"; }
+watch_as() { { as "$1" 1 "/watch?prefix=$1" -m 60 -N -D "$1.head" >/dev/null || true; } & PID[$1]=$!; within 5 grep -qs '^HTTP/1.1 200' "$1.head"; }
 has_ended() { ! kill -0 "${PID[$1]}" 2>/dev/null; }
 writes() { as alice 1 "/kv/$1?timeout=1s" -X PUT -d 1 -f >/dev/null; }
 
@@ -68,10 +68,11 @@ wait_ready
 check "named certificates without a subject form a cluster" within 10 writes first
 same "the users' CA makes no node" unproven_peer "$(code impostor 1 /peer/messages -d x)"
 same "the nodes' CA makes no user" certificate_needed "$(code stranger 1 /kv/first)"
+check "the log names that certificate" logged 1 '/CN=stranger. identifies neither a node nor a user'
 same "a CA without a CRL works beside one that has a CRL" 1 "$(as carol 1 /kv/first)"
 
 # Expiry of an intermediate, with an open watch and a saved session.
-issue brief people /CN=brief '4 seconds' "${AUTHORITY[@]}"
+issue brief people /CN=brief '6 seconds' "${AUTHORITY[@]}"
 user dave brief
 watch_as dave
 request() {
@@ -113,9 +114,18 @@ replace n1.key good.key
 cp root.crt cli.pem
 cli() { "$PARLEY_BIN" "$@" --ca cli.pem --client-cert alice.crt --client-key alice.key 2>&1; }
 same "the command line reaches the node" 1 "$(cli get first --endpoints "$(url 3)")"
+"$PARLEY_BIN" watch --key stream --endpoints "$(url 3)" --ca cli.pem --client-cert alice.crt --client-key alice.key >stream.out 2>&1 &
+PID[stream]=$!
+is_streaming() { writes stream && [ -s stream.out ]; }
+within 10 is_streaming
 ca root -revoke branch.crt
 ca root -gencrl -crldays 30 >root.crl
-for file in nodes1.pem nodes2.pem cli.pem; do replace "$file" root.crt root.crl; done
+replace cli.pem root.crt root.crl
+sleep 1.1 # The command line looks at the file once a second.
+as alice 1 /kv/stream -X PUT -d after-revocation -f >/dev/null
+has_applied() { [ "$(as alice 3 '/kv/stream?consistency=stale')" = after-revocation ]; }
+within 10 has_applied
+for file in nodes1.pem nodes2.pem; do replace "$file" root.crt root.crl; done
 replace nodes3.pem partners.crt
 for i in 1 2 3; do signal HUP "$i"; done
 check "a node keeps the CA of its own certificate" logged 3 'SIGHUP: .*n3.crt fails verification against nodes3.pem'
@@ -126,6 +136,7 @@ check "they log why they don't connect" within 10 grep -q "n3 can't be reached: 
 check "the revoked node logs it too" logged 3 'alert certificate revoked'
 same "it gets no more data" 404 "$(as alice 3 '/kv/secret?consistency=stale' -o /dev/null -w '%{http_code}')"
 check "the command line rejects it" grep -q 'certificate revoked' <<<"$(cli get first --timeout 1s --endpoints "$(url 3)" || true)"
+same "also on a watch that was open" 0 "$(grep -c after-revocation stream.out || true)"
 same "but not the others" 1 "$(cli get secret --endpoints "$(url 2)")"
 
 end KILL 3

@@ -10,7 +10,6 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
-#include <sys/mman.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -88,8 +87,6 @@ int parley_signal_descriptor(const int *signals, int count) {
     }
     return signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 }
-
-int parley_memory_file(void) { return memfd_create("parley", MFD_CLOEXEC); }
 
 int parley_next_signal(int descriptor) {
     struct signalfd_siginfo info;

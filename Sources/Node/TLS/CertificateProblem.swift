@@ -53,7 +53,7 @@ public struct CertificateProblem: Sendable, Equatable {
         if !files.hasClusterKey, !policy.hasNodeName(identity.leaf) {
             let lack =
                 files.peerNames.isEmpty
-                ? "lacks the organizational unit \(ClientCertificate.nodeUnit), and --tls-peer-name is not set"
+                ? "lacks the OU \(ClientCertificate.nodeUnit), and no --tls-peer-name is set"
                 : "has none of the names in --tls-peer-name"
             add(.notANode, "does not identify a node: it (\(identity.leaf.displayName)) \(lack)")
         }

@@ -215,7 +215,7 @@ private struct HandshakeLoop: ~Copyable {
         switch session.shakeHands() {
         case .done:
             session.use(handshake.begun.socket)
-            let certificate = session.register(in: &open)
+            let certificate = identify(session, from: handshake.host)
             end(token, certificate, Parcel(session))
         case .failed(let reason):
             if let reason {
@@ -225,6 +225,17 @@ private struct HandshakeLoop: ~Copyable {
         case .wantsRead: wait(token, for: .read, handshake, session)
         case .wantsWrite: wait(token, for: .write, handshake, session)
         }
+    }
+
+    private mutating func identify(_ session: borrowing TLSSession, from host: String) -> ClientCertificate? {
+        guard let (leaf, identity) = session.register(in: &open) else { return nil }
+        if identity?.isNode == true { secrets.hasPeers.store(true, ordering: .relaxed) }
+        if identity == nil, secrets.files.identifiesPeers, !secrets.files.hasClusterKey {
+            failures.log(
+                "the TLS certificate from \(host) (\(leaf.displayName)) identifies neither a node nor a "
+                    + "user: see --tls-peer-name, --tls-ca and --tls-client-ca", at: Clock.now())
+        }
+        return identity
     }
 
     private mutating func wait(

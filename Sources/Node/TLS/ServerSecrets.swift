@@ -54,11 +54,11 @@ public final class ServerSecrets: Sendable {
         }
     }
 
-    private let files: TLSFiles
+    let files: TLSFiles
     /// Locked during file I/O, so only ``refresh(force:)`` may use it.
     private let sources: Mutex<Sources>
     private let state: Mutex<(context: Context, failure: String?)>
-    /// Whether this node has connected to another one.
+    /// Whether this node has had a connection with another one.
     let hasPeers = Atomic<Bool>(false)
 
     /// Reads the files. Throws if they can't be used at all; see also ``problems(hasPeers:)``.

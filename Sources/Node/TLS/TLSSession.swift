@@ -102,11 +102,13 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Registers the client's certificate after the handshake, and returns its identity.
-    func register(in open: inout OpenCertificates) -> ClientCertificate? {
-        guard let done = records.pointee.verification.take(), let verdict = done.verdict else { return nil }
+    /// Registers the client's certificate after the handshake. Returns nil if it has sent none.
+    func register(in open: inout OpenCertificates) -> (leaf: Certificate, identity: ClientCertificate?)? {
+        guard let done = records.pointee.verification.take(), let verdict = done.verdict,
+            let leaf = done.chain.first
+        else { return nil }
         records.pointee.accepted = open.add(done.chain, verdict, by: done.policy, at: Clock.now())
-        return verdict.identity
+        return (leaf, verdict.identity)
     }
 }
 

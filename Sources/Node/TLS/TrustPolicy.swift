@@ -1,7 +1,7 @@
 import COpenSSL
 import Primitives
 
-/// Decides whether a certificate is valid, and whether it is a node's or a user's. A reload creates a new one.
+/// Decides whether a certificate is valid, and whether it is a node's or a user's. A reload replaces it.
 final class TrustPolicy: Sendable {
     /// An accepted client certificate.
     struct Verdict {

@@ -83,8 +83,9 @@ struct Certs: ParsableCommand {
         }
         let daysLeft = Int((left + 86_399_999) / 86_400_000)
         guard daysLeft < days else { return }
+        let unit = daysLeft == 1 ? "day" : "days"
         Terminal.write(
-            "parley: the authority \(folder)/ca.crt expires within \(daysLeft) \(daysLeft == 1 ? "day" : "days"), "
+            "parley: the authority \(folder)/ca.crt expires within \(daysLeft) \(unit), "
                 + "so the new certificates do too, instead of after \(days) days\n", to: STDERR_FILENO)
     }
 

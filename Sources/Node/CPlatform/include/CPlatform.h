@@ -33,9 +33,6 @@ int parley_signal_descriptor(const int *signals, int count);
 /// The next pending signal of a signalfd, 0 if there is none, or -1 with errno.
 int parley_next_signal(int descriptor);
 
-/// memfd_create(2): an empty file in memory that is closed on exec, or -1 with errno.
-int parley_memory_file(void);
-
 /// Ignores SIGPIPE for the whole process.
 void parley_ignore_broken_pipes(void);
 

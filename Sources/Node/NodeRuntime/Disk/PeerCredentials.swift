@@ -1,4 +1,4 @@
-// Connects libcurl to the TLS module, so that every outbound connection verifies its server by the same rules.
+// Connects libcurl to the TLS module, so that all outbound connections verify servers by the same rules.
 
 import Curl
 import TLS
