@@ -130,7 +130,8 @@ private let onlyIn: [String: [String: Set<String>]] = [
         ],
         // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
         "Curl": [
-            "S3Client.swift", "Gate.swift", "PeerProbe.swift", "RunNode.swift", "SecretClient.swift",
+            "S3Client.swift", "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift",
+            "SecretClient.swift",
             "SecretExchange.swift",
         ],
     ],

@@ -90,8 +90,9 @@ extension Serve.Encryption {
         let key = try environment.value(tlsKey, "PARLEY_TLS_KEY")
         let clients = try environment.value(tlsClientCa, "PARLEY_TLS_CLIENT_CA")
         let authorities = try environment.value(tlsCa, "PARLEY_TLS_CA")
+        let peerNames = environment.list(tlsPeerName, "PARLEY_TLS_PEER_NAME")
         guard let certificate, let key else {
-            guard certificate == nil, key == nil, clients == nil, authorities == nil else {
+            guard certificate == nil, key == nil, clients == nil, authorities == nil, peerNames.isEmpty else {
                 throw .usage("for TLS, --tls-cert and --tls-key are needed, both")
             }
             return nil
@@ -99,6 +100,7 @@ extension Serve.Encryption {
         var files = TLSFiles(certificate: certificate, key: key)
         files.clientAuthorities = clients
         files.authorities = authorities
+        files.peerNames = peerNames
         return files
     }
 }
@@ -145,6 +147,7 @@ extension Serve {
             environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
         configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
         configuration.tls = files
+        configuration.tls?.hasClusterKey = configuration.clusterKeyFile != nil
         configuration.allowsInsecure = try environment.flag(encryption.allowInsecure, "PARLEY_ALLOW_INSECURE")
         let heartbeat = try span(
             environment, timing.heartbeatInterval, "--heartbeat-interval", .milliseconds(100))

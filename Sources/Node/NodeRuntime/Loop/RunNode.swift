@@ -56,7 +56,9 @@ private func start(
     let signals = try starting { try SignalSource([.terminate, .interrupt, .hangUp]) }
     let gate = Gate(configuration, discovery.keyring)
     let secrets = try configuration.tls.map(readSecrets)
-    let handshakes = try starting { try secrets.map { try Handshakes($0) } }
+    let handshakes = try starting { try secrets.map { try Handshakes($0) { report(.warning($0)) } } }
+    let hasPeers = configuration.members.count > 1 || !configuration.joinURLs.isEmpty
+    for problem in secrets?.problems(hasPeers: hasPeers) ?? [] { report(.warning(problem.description)) }
     defer { handshakes?.stop() }
     var server = try starting {
         try makeServer(configuration, httpLimits(configuration.memory), gate, handshakes, report)
@@ -198,14 +200,13 @@ private func run(
     let longReads = try Mailbox<LongRead?>(capacity: 256)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
-    let credentials = configuration.tls.flatMap { PeerCredentials($0) }
-    let files = (credentials?.files ?? configuration.tls)?.clientFiles ?? ClientFiles()
+    let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(gate.keyring, configuration, files, report)
     let peers = try PeerTransport(headers: peerHeaders(configuration, roster, gate.keyring), files: files) {
         mailbox.deliver(.peer($0))
     }
     let secretFiles = try SecretFiles(
-        secrets, peerCredentials: credentials, keyFile: configuration.clusterKeyFile,
+        secrets, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
     ) { mailbox.deliver(.secrets($0)) }
     // Whatever is kept of what was restored would stay in memory for as long as the node runs.

@@ -1,5 +1,4 @@
 import API
-import Curl
 import HTTP
 import HTTPServer
 import Platform
@@ -15,6 +14,8 @@ final class Gate: Sendable {
     private let speaksTLS: Bool
     /// Whether clients have to show certificates, unless users are asked for.
     let asksClients: Bool
+    /// Whether nodes are recognised by their certificates.
+    private let identifiesPeers: Bool
     private let hasKeys: Bool
     /// Whether everybody has to say by a token, a password or a certificate which user he is.
     private let usersAreAsked = Atomic<Bool>(false)
@@ -39,6 +40,7 @@ final class Gate: Sendable {
                 version: parleyVersion))
         speaksTLS = configuration.tls != nil
         asksClients = configuration.tls?.clientAuthorities != nil
+        identifiesPeers = configuration.tls?.identifiesPeers == true
         allowsInsecure = configuration.allowsInsecure
         listen = configuration.listen
         let host = SocketAddress.split(listen)?.host ?? ""
@@ -95,7 +97,7 @@ final class Gate: Sendable {
     private func admitsPeer(_ request: Request, from visitor: Visitor) -> Bool {
         if isProvenPeer(request, from: visitor) { return true }
         // Releases that prove nothing speak no TLS either.
-        if hasKeys || asksClients, !allowsInsecure {
+        if hasKeys || identifiesPeers, !allowsInsecure {
             return !speaksTLS && !peersProve.load(ordering: .relaxed)
         }
         guard keyring.isEnforced else { return true }
@@ -110,7 +112,7 @@ final class Gate: Sendable {
         let hasSecret = keyring.checkSecret(of: request)
         if visitor.certificate?.isNode == true || hasKeys && keyring.showsKey(request) { return true }
         // The operator's credentials can be revoked, so the generated secret is no substitute for them.
-        guard hasKeys || asksClients else { return hasSecret || !keyring.isEnforced }
+        guard hasKeys || identifiesPeers else { return hasSecret || !keyring.isEnforced }
         return allowsInsecure && hasSecret
     }
 
@@ -130,22 +132,11 @@ final class Gate: Sendable {
         if !speaksTLS { notes.append("requests come in plain text: see `parley certs --help`") }
         if !asksClients, !asksUsers {
             notes.append("everybody who reaches \(listen) can read and change everything: see /help/security")
-        } else if !asksClients, !hasKeys, !keyring.isRequired {
+        } else if !identifiesPeers, !hasKeys, !keyring.isRequired {
             notes.append(
                 "everybody who reaches \(listen) can act as a node until the cluster is at format level 3: "
                     + "--cluster-key-file prevents that")
         }
         return notes
-    }
-}
-
-extension TLSFiles {
-    /// What the node shows to others, and how it knows them.
-    var clientFiles: ClientFiles {
-        var files = ClientFiles()
-        files.authorities = authorities ?? clientAuthorities
-        files.certificate = certificate
-        files.key = key
-        return files
     }
 }
