@@ -38,7 +38,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "HTTPServer": (["Primitives", "HTTP", "Platform", "TLS"], ["Glibc"]),
         "PeerTransport": (["Primitives", "Platform", "Curl"], ["Synchronization"]),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
-        "ParleyClient": (["Primitives", "JSON", "Curl"], []),
+        "ParleyClient": (["Primitives", "JSON", "Curl"], ["Glibc", "Synchronization"]),
         "WatchForms": (["Primitives", "JSON", "Store"], []),
     ],
     [
@@ -52,7 +52,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Bench": (
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console",
+                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "COpenSSL",
                 "ArgumentParser",
             ], ["Glibc", "Synchronization"]
         )

@@ -1,7 +1,9 @@
 import ArgumentParser
 import Console
+import Glibc
 import ParleyClient
 import Primitives
+import Synchronization
 
 /// What every command that talks to a cluster takes.
 package struct ClientOptions: ParsableArguments {
@@ -21,14 +23,25 @@ package struct ClientOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The file with the token that shows who asks. Environment: PARLEY_TOKEN_FILE, or "
-                + "PARLEY_TOKEN with the token itself.", valueName: "file"))
+            "The file with the access token; it is read again when it changes. Environment: "
+                + "PARLEY_TOKEN_FILE, or PARLEY_AUTH_TOKEN with the token itself.", valueName: "file"))
     var tokenFile: String?
 
     @Flag(help: "Print the node's answer as JSON.")
     var json = false
 
     package init() {}
+
+    /// Warns of credentials that contradict each other.
+    package func validate() {
+        guard tokenFile == nil, let conflict = Environment.process.credentialConflict,
+            !Self.hasWarned.exchange(true, ordering: .relaxed)
+        else { return }
+        Terminal.write("parley: warning: \(conflict)\n", to: STDERR_FILENO)
+    }
+
+    /// The argument parser may validate the same options more than once.
+    private static let hasWarned = Atomic(false)
 
     /// A client as the options and the environment say, whose calls may take longer by what they wait for
     /// others.

@@ -14,6 +14,8 @@ struct LongPoller {
     private let transport = CurlTransport()
     private let timeout: Instant.Span
     private var reconnection: Reconnection
+    /// One client for each node, which remembers that node's `Retry-After`.
+    private var clients: [Endpoint: ClusterClient<CurlTransport>] = [:]
 
     /// `wait` is the longest wait of its polls.
     init(_ connection: ClientOptions, wait: Instant.Span = LongPoller.wait) throws(CommandFailure) {
@@ -28,8 +30,11 @@ struct LongPoller {
         _ call: Call, until deadline: ContinuousClock.Instant? = nil
     ) throws(CommandFailure) -> Answer {
         while true {
-            var client = ClusterClient(
-                endpoints: [reconnection.endpoint], timeout: timeout, carrier: transport)
+            let endpoint = reconnection.endpoint
+            var client =
+                clients[endpoint]
+                ?? ClusterClient(endpoints: [endpoint], timeout: timeout, carrier: transport)
+            defer { clients[endpoint] = client }
             let failure: ClientError
             do throws(ClientError) {
                 let answer = try client.succeed(call)

@@ -18,7 +18,7 @@ struct TLSOptions: ParsableArguments {
         help: ArgumentHelp("Its private key, in PEM. Environment: PARLEY_CLIENT_KEY.", valueName: "file"))
     var clientKey: String?
 
-    /// All connections of the process go by the environment, and so do the commands that it starts.
+    /// All connections of the process go by the environment, and `ChildEnvironment` passes it on.
     func validate() {
         if let ca { setenv("PARLEY_CA", ca, 1) }
         if let clientCert { setenv("PARLEY_CLIENT_CERT", clientCert, 1) }

@@ -184,8 +184,10 @@ enum StatusLine {
     }
 
     private static var columns: Int {
-        var size = winsize()
-        return ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_col > 0 ? Int(size.ws_col) : 80
+        // The fields of `winsize`, a type that Swift may attribute to another C module than Glibc.
+        var size: (rows: UInt16, columns: UInt16, width: UInt16, height: UInt16) = (0, 0, 0, 0)
+        let isKnown = withUnsafeMutablePointer(to: &size) { ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), $0) == 0 }
+        return isKnown && size.columns > 0 ? Int(size.columns) : 80
     }
 
     /// Whether the terminal is not another program's, since this one runs in the background.

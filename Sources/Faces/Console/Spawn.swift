@@ -91,14 +91,6 @@ package enum Spawn {
         let bytes = (try? Terminal.readAll(file.number, limit: 8 << 20)) ?? []
         return bytes.split(separator: 0).map { String(standingFor: Array($0)) }
     }
-
-    /// The environment with some variables set, whatever they were.
-    package static func environment(with variables: [(name: String, value: String)]) -> [String] {
-        let kept = inheritedEnvironment().filter { line in
-            !variables.contains { line.hasPrefix($0.name + "=") }
-        }
-        return kept + variables.map { "\($0.name)=\($0.value)" }
-    }
 }
 
 /// Both ends of a pipe, neither of which other children inherit.

@@ -3,7 +3,6 @@
 package import ArgumentParser
 import Glibc
 package import ParleyClient
-import Platform
 package import Primitives
 
 /// A length of time as people write it: `250ms`, `30s`, `5m`, `1h`, `1.5s`; a bare number means seconds.
@@ -112,31 +111,9 @@ package struct Environment: Sendable {
     package func endpoints(_ flag: String?, tokenFile: String? = nil) throws(CommandFailure) -> [Endpoint] {
         let text = try value(flag, "PARLEY_ENDPOINTS") ?? "http://127.0.0.1:7071"
         switch Endpoint.list(text) {
-        case .success(let endpoints):
-            let token = try token(tokenFile)
-            return endpoints.map { $0.with(token: token) }
+        case .success(let endpoints): return try authenticated(endpoints, tokenFile: tokenFile)
         case .failure(let error): throw .usage("--endpoints: \(error)")
         }
-    }
-
-    /// What shows the cluster who asks: never an argument, which everybody on the machine could read.
-    private func token(_ file: String?) throws(CommandFailure) -> String? {
-        let text: String
-        if file == nil, let token = self["PARLEY_TOKEN"] {
-            text = token
-        } else if let file = file ?? self["PARLEY_TOKEN_FILE"] {
-            do throws(SystemError) {
-                let input = try openInput(file)
-                let bytes = try Terminal.readAll(input.number, limit: 4_096) ?? []
-                text = String(decoding: bytes.filter { $0 != 10 && $0 != 13 }, as: UTF8.self)
-            } catch { throw CommandFailure("can't read the token in \(file)", error) }
-        } else {
-            return nil
-        }
-        guard !text.isEmpty, text.utf8.allSatisfy({ (33...126).contains($0) }) else {
-            throw .usage("\(file ?? "PARLEY_TOKEN") holds no token: parley login makes one")
-        }
-        return text
     }
 
     /// Values separated by commas, from the flags or else from the variable.

@@ -21,6 +21,8 @@ public final class ChangeStream {
         case went
         /// The node failed, or is stopping.
         case failed(String)
+        /// The node rejected the request, or ended the stream with an error.
+        case rejected(Problem)
         /// The caller has enough.
         case enough
     }
@@ -90,14 +92,28 @@ public final class ChangeStream {
         var reconnection = reconnection
         if isEstablished { reconnection.assumeConnected() }
         while true {
-            let leg = try run(at: reconnection.endpoint) { line in
+            let endpoint = reconnection.endpoint
+            let token = endpoint.token
+            let leg = try run(at: endpoint.with(token: token)) { line in
                 reconnection.succeeded()
+                endpoint.tokenSource?.markAccepted()
                 return body(line)
             }
             switch leg {
             case .enough: return
             case .went: break
             case .failed(let reason): if try reconnection.failed(reason) { pause() }
+            case .rejected(let problem) where problem.isTransient:
+                let hasTriedAll = try reconnection.failed("\(problem)")
+                if problem.status == 429, let delay = problem.retryAfter {
+                    RetryPolicy.sleep(until: .now + .nanoseconds(min(delay, timeout).nanoseconds))
+                }
+                if hasTriedAll { pause() }
+            case .rejected(let problem):
+                guard problem.status == 401, let token,
+                    endpoint.tokenSource?.replacement(for: token, until: nil) == .found
+                else { throw .refused(problem) }
+                if try reconnection.failed("\(problem)") { pause() }
             }
         }
     }
@@ -123,9 +139,9 @@ public final class ChangeStream {
                 part = min(part * 4, Self.longestPart)
             }
         }
-        let status: Int
+        let response: HTTPAnswer
         do throws(CurlError) {
-            status = try http.perform(request) { code, piece in
+            response = try http.perform(request) { code, piece in
                 input.append(contentsOf: piece)
                 guard code == 200 else { return input.count < 1 << 20 }
                 var start = 0
@@ -145,7 +161,7 @@ public final class ChangeStream {
                 // A long request would notice a silent node late.
                 if end == nil, part > Self.shortPart, next != first { end = .success(.went) }
                 return end == nil && input.count < Self.lineLimit
-            }.status
+            }
         } catch {
             if let end { return try end.get() }
             guard error.kind == .timedOut else { return .failed(error.reason) }
@@ -153,8 +169,12 @@ public final class ChangeStream {
             let isBusy = lastLine.map { ContinuousClock.now - $0 < .seconds(1) } ?? false
             return isBusy ? .went : .failed("the node is silent")
         }
-        if status == 200 { return lastLine == nil ? .failed("the stream ended without a line") : .went }
-        return try Self.leg(after: Answer(status: status, fields: [], body: input, endpoint: endpoint)).get()
+        if response.status == 200 {
+            return lastLine == nil ? .failed("the stream ended without a line") : .went
+        }
+        let fields = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
+        return .rejected(
+            Problem(Answer(status: response.status, fields: fields, body: input, endpoint: endpoint)))
     }
 
     /// Passes a line on, unless it is an error. Returns how the request ends, or nil if it goes on.
@@ -163,18 +183,13 @@ public final class ChangeStream {
     ) -> Result<Leg, ClientError>? {
         if let problem = line.json["error"] {
             let status = Int(problem.number("status") ?? 0)
-            return Self.leg(
-                after: Answer(status: status, fields: [], body: problem.serialized(), endpoint: endpoint))
+            let answer = Answer(status: status, fields: [], body: problem.serialized(), endpoint: endpoint)
+            return .success(.rejected(Problem(answer)))
         }
         let wantsMore = body(line)
         note(line.json)
         guard wantsMore else { return .success(.enough) }
         return line.json["bye"] == nil ? nil : .success(.failed("the node is stopping"))
-    }
-
-    private static func leg(after refusal: Answer) -> Result<Leg, ClientError> {
-        let problem = Problem(refusal)
-        return problem.isTransient ? .success(.failed("\(problem)")) : .failure(.refused(problem))
     }
 
     /// Notes how far the stream is.

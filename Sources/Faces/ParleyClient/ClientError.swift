@@ -1,3 +1,5 @@
+public import Primitives
+
 /// A problem as a node describes it (`application/problem+json`, RFC 9457).
 public struct Problem: Sendable, CustomStringConvertible {
     /// The status code of the answer.
@@ -12,6 +14,8 @@ public struct Problem: Sendable, CustomStringConvertible {
     public var requestID: String?
     /// The answer's body as it came.
     public var body: [UInt8]
+    /// The response's `Retry-After`.
+    public var retryAfter: Instant.Span?
 
     /// One line for a person.
     public var description: String {

@@ -70,7 +70,7 @@ extension ClusterClient {
     /// not answer.
     public mutating func leadersMembers(among members: [JSONValue]) -> [JSONValue]? {
         let leader = members.first { $0.text("state") == "leader" }?.text("url").flatMap {
-            Endpoint($0)?.with(token: endpoints[0].token)
+            Endpoint($0)?.with(credentialsOf: endpoints[0])
         }
         let call = Call("GET", "/members", query: [("consistency", "stale")])
         // Its address may be one for nodes only.
@@ -102,7 +102,7 @@ extension ClusterClient {
         if let members = try? members(consistency: .stale) {
             for member in members.items {
                 guard let url = member.text("url"),
-                    let endpoint = Endpoint(url)?.with(token: endpoints[0].token)
+                    let endpoint = Endpoint(url)?.with(credentialsOf: endpoints[0])
                 else { continue }
                 nodes.append(NodeStatus(name: member.text("name") ?? "", endpoint: endpoint))
             }
@@ -120,7 +120,8 @@ extension ClusterClient {
 
     private mutating func report(into node: inout NodeStatus) {
         let start = ContinuousClock.now
-        let attempt = ask(Call("GET", "/cluster", query: [("consistency", "stale")]), at: node.endpoint)
+        let call = Call("GET", "/cluster", query: [("consistency", "stale")])
+        let attempt = askWithRetries(call, at: node.endpoint)
         let elapsed = (ContinuousClock.now - start).span
         switch attempt {
         case .failed(let reason, _): node.failure = reason

@@ -14,6 +14,7 @@ public struct ClusterClient<Carrier: Transport> {
     private var carrier: Carrier
     /// The endpoint that answered last is asked first.
     private var preferred = 0
+    private var throttle: Throttle?
 
     /// Makes a client; nothing is connected yet. There must be an endpoint.
     public init(endpoints: [Endpoint], timeout: Instant.Span, carrier: Carrier) {
@@ -28,7 +29,61 @@ public struct ClusterClient<Carrier: Transport> {
     ///
     /// Writes tell the node the time that is left as `timeout`, and the client waits a second longer than
     /// that, so that it is the node that says what became of them.
+    ///
+    /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 if the endpoints'
+    /// ``TokenSource`` has a new token.
     public mutating func perform(_ call: Call) throws(ClientError) -> Answer {
+        try retrying(call, as: endpoints[preferred]) { client, call, timeout throws(ClientError) in
+            try client.tryEndpoints(call, within: timeout)
+        }
+    }
+
+    /// Like ``ask(_:at:)``, but retries a 429 and a 401 as ``perform(_:)`` does.
+    public mutating func askWithRetries(_ call: Call, at endpoint: Endpoint) -> Attempt {
+        var failure: Attempt?
+        do throws(ClientError) {
+            let answer = try retrying(call, as: endpoint) { client, call, timeout throws(ClientError) in
+                let attempt = client.ask(call, at: endpoint, within: timeout)
+                if case .answered(let answer) = attempt { return answer }
+                failure = attempt
+                throw .unavailable("no response", nil)
+            }
+            return .answered(answer)
+        } catch { return failure ?? .failed(reason: "\(error)", mayHaveArrived: false) }
+    }
+
+    private mutating func retrying(
+        _ call: Call, as endpoint: Endpoint,
+        _ send: (inout Self, Call, Instant.Span) throws(ClientError) -> Answer
+    ) throws(ClientError) -> Answer {
+        // A request with its own credentials does not use the endpoint's.
+        let usesToken = !call.fields.contains { $0.name == "Authorization" }
+        var policy = RetryPolicy(timeout: timeout, tokenSource: usesToken ? endpoint.tokenSource : nil)
+        var next = (call: call, timeout: timeout)
+        if let throttle, let delay = throttle.delay(for: call) {
+            guard policy.wait(delay) else { return throttle.answer }
+            next = (policy.shortened(call), policy.remaining)
+        }
+        while true {
+            defer { next = (policy.shortened(call), policy.remaining) }
+            let answer: Answer
+            do throws(ClientError) { answer = try send(&self, next.call, next.timeout) } catch {
+                guard policy.shouldRetry(after: error) else { throw error }
+                continue
+            }
+            switch policy.decide(after: answer) {
+            case .retry: continue
+            case .awaitingToken: throw .unavailable("the token was rejected", Problem(answer))
+            case .done:
+                throttle = Throttle(call, answer) ?? throttle
+                return answer
+            }
+        }
+    }
+
+    private mutating func tryEndpoints(
+        _ call: Call, within timeout: Instant.Span
+    ) throws(ClientError) -> Answer {
         var failover = Failover(call)
         let deadline = ContinuousClock.now + .nanoseconds(timeout.nanoseconds)
         var slowEndpoint: Endpoint?
@@ -79,7 +134,7 @@ public struct ClusterClient<Carrier: Transport> {
     ) throws(ClientError) -> Answer {
         guard answer.status == 307, let location = answer.field("location"),
             let path = location.firstRange(of: call.path),
-            let endpoint = Endpoint(location[..<path.lowerBound])?.with(token: answer.endpoint.token)
+            let endpoint = Endpoint(location[..<path.lowerBound])?.with(credentialsOf: answer.endpoint)
         else { return answer }
         var failover = Failover(call)
         let left = max(.milliseconds(1), (deadline - ContinuousClock.now).span)

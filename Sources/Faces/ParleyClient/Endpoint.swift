@@ -2,8 +2,15 @@
 public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// As in `http://127.0.0.1:7071`.
     public let url: String
-    /// By what the client is recognised there; nil: by nothing.
-    public var token: String?
+    /// Supplies the token for each request, if the token can change.
+    public private(set) var tokenSource: TokenSource?
+    private var fixedToken: String?
+
+    /// The token that authenticates the client there; nil for none.
+    public var token: String? {
+        get { tokenSource?.token ?? fixedToken }
+        set { (fixedToken, tokenSource) = (newValue, nil) }
+    }
 
     /// Reads `http://host:port`, `https://host:port` or `host:port`; a path is kept, as in
     /// `http://proxy/parley`. Nil if there is no host, or what can not stand in a URL's beginning.
@@ -28,6 +35,28 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         copy.token = token
         return copy
     }
+
+    /// The same with a token that can change.
+    public func with(tokenSource: TokenSource) -> Endpoint {
+        var copy = self
+        (copy.fixedToken, copy.tokenSource) = (nil, tokenSource)
+        return copy
+    }
+
+    /// The same with the token or token source of another endpoint.
+    public func with(credentialsOf other: Endpoint) -> Endpoint {
+        var copy = self
+        (copy.fixedToken, copy.tokenSource) = (other.fixedToken, other.tokenSource)
+        return copy
+    }
+
+    /// Compares the URL and the credentials.
+    public static func == (left: Endpoint, right: Endpoint) -> Bool {
+        left.url == right.url && left.fixedToken == right.fixedToken && left.tokenSource === right.tokenSource
+    }
+
+    /// Hashes the URL.
+    public func hash(into hasher: inout Hasher) { hasher.combine(url) }
 
     /// The header fields by which the client says who it is.
     var credentials: [(name: String, value: String)] {

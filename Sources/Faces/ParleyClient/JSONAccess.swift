@@ -43,6 +43,6 @@ extension Problem {
         self.init(
             status: status, code: json?.text("code") ?? "",
             detail: json?.text("detail") ?? json?.text("title") ?? "", applied: json?.text("applied"),
-            requestID: answer.field("parley-request-id"), body: answer.body)
+            requestID: answer.field("parley-request-id"), body: answer.body, retryAfter: answer.retryAfter)
     }
 }

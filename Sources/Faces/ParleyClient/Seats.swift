@@ -39,7 +39,7 @@ extension ClusterClient {
     ) throws(ClientError) -> SeatAnswer {
         let call = Call(
             "POST", Call.path(kind.path, name, kind.wish), query: query, fields: [("Idempotency-Key", key)])
-        switch ask(call, at: endpoint) {
+        switch askWithRetries(call, at: endpoint) {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let answer) where answer.status == 200:
             return .held(token: try answer.json().need("token", in: answer), body: answer.body)

@@ -56,7 +56,7 @@ extension ClusterClient {
         if !kinds.isEmpty { query.append(("kinds", kinds.joined(separator: ","))) }
         if wait > .zero { query.append(("wait", "\(wait.milliseconds)ms")) }
         let call = Call("POST", "/tasks/claim", query: query, fields: [("Idempotency-Key", key)])
-        switch ask(call, at: endpoint) {
+        switch askWithRetries(call, at: endpoint) {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let answer) where answer.status == 204: return .none
         case .answered(let answer) where answer.status == 200: return .task(try Self.handout(answer))

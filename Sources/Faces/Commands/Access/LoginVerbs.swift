@@ -15,7 +15,7 @@ struct LoginVerb: ParsableCommand {
         abstract: "Get a token for a user and a password.",
         discussion: """
               parley login alice --token-file ~/.parley-token
-              export PARLEY_TOKEN=$(parley login alice)
+              export PARLEY_AUTH_TOKEN=$(parley login alice)
 
             Asks for the password, or reads it from standard input. The token is written to the file, which \
             nobody else can read, or printed.
@@ -31,7 +31,7 @@ struct LoginVerb: ParsableCommand {
         // Neither is needed for this, nor has there to be a file.
         var others = connection
         others.tokenFile = nil
-        var client = try others.client(environment.without("PARLEY_TOKEN", "PARLEY_TOKEN_FILE"))
+        var client = try others.client(environment.withoutCredentials)
         let password = try Terminal.readSecret("Password of \(user)")
         let json = object { json in
             json.field("user", user)
@@ -92,7 +92,7 @@ struct AuthVerb: ParsableCommand {
             let environment = Environment.process
             var others = connection
             others.tokenFile = nil
-            var client = try others.client(environment.without("PARLEY_TOKEN", "PARLEY_TOKEN_FILE"))
+            var client = try others.client(environment.withoutCredentials)
             let secret = password ? try Terminal.readSecret("Password of \(user)") : nil
             let json = object { json in
                 json.field("user", user)

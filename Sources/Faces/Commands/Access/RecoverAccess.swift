@@ -9,7 +9,7 @@ extension ClientOptions {
         let environment = Environment.process
         var others = self
         others.tokenFile = folder + "/recovery-token"
-        var client = try others.client(environment.without("PARLEY_TOKEN", "PARLEY_TOKEN_FILE"))
+        var client = try others.client(environment.withoutCredentials)
         let right = object { $0.texts("roles", ["admin"]) }
         let token = object { json in
             json.field("user", user)

@@ -75,7 +75,8 @@ package struct TakeBackup: ParsableCommand {
         var reason = ""
         for attempt in 0..<5 {
             if attempt > 0 { usleep(200_000 << attempt) }
-            switch client.ask(Call("GET", "/snapshots/\(id)", fields: [("Range", range)]), at: endpoint) {
+            let call = Call("GET", "/snapshots/\(id)", fields: [("Range", range)])
+            switch client.askWithRetries(call, at: endpoint) {
             case .answered(let answer) where answer.status == 206 && !answer.body.isEmpty: return answer.body
             case .answered(let answer) where answer.status < 500:
                 throw CommandFailure(.refused(Problem(answer)))

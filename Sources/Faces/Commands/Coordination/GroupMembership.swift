@@ -101,7 +101,7 @@ struct GroupMembership: ~Copyable {
                 news = try look(wait: max(1, min(share / 2, 1_000)))
                 outage.succeeded()
             } catch {
-                if case .refused = error { throw CommandFailure(error) }
+                if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
                 // It may have been told to give something up right after it looked.
                 guard Clock.now() < min(renewed + timeToLive, looked + revocation) else {
                     throw CommandFailure(error)

@@ -118,9 +118,11 @@ struct HeldRun: ~Copyable {
             giveBack(lease)
             throw error
         }
-        let variables = [(variable, name), ("PARLEY_TOKEN", "\(token)"), ("PARLEY_FENCE", fence(token))]
+        let environment = ChildEnvironment(
+            [(variable, name), ("PARLEY_FENCE", fence(token))], fencingToken: token,
+            endpoints: asker.endpoints)
         let end = keeper.run(
-            options.command, variables: variables, grace: options.grace.span, guardian: guardian,
+            options.command, environment: environment, grace: options.grace.span, guardian: guardian,
             keeping: name
         ) { [kind, name] client throws(ClientError) in try client.renew(kind, name, token: token) }
         guard case .ended(let code) = end else {

@@ -69,7 +69,7 @@ struct Keeper: ~Copyable {
             outage.succeeded()
             renewed(at: asked)
         } catch {
-            if case .refused = error { throw CommandFailure(error) }
+            if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
             let now = Clock.now()
             guard !isDue, now < safeUntil else { throw CommandFailure(error) }
             outage.failed(error)
@@ -94,7 +94,7 @@ struct Keeper: ~Copyable {
 
     /// Runs a command while what is called `name` is kept.
     mutating func run(
-        _ words: [String], variables: [(name: String, value: String)], grace: Instant.Span,
+        _ words: [String], environment: ChildEnvironment, grace: Instant.Span,
         guardian: Guardian,
         keeping name: String,
         _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
@@ -104,7 +104,7 @@ struct Keeper: ~Copyable {
         var command: StartedCommand
         do throws(SystemError) {
             command = try StartedCommand(
-                words, variables: variables, hasOwnGroup: !isOnTerminal, guardian: guardian)
+                words, environment: environment, hasOwnGroup: !isOnTerminal, guardian: guardian)
         } catch {
             Terminal.write("parley: \(words[0]): \(error)\n", to: STDERR_FILENO)
             return .ended(error.shellCode)

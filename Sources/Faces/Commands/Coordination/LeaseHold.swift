@@ -105,8 +105,9 @@ struct LeaseHold: ParsableCommand, TakesBytes {
     private func runCommand(
         _ lease: String, _ keeper: inout Keeper, _ guardian: Guardian
     ) throws(CommandFailure) -> Int32 {
+        let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: keeper.client.endpoints)
         let end = keeper.run(
-            command, variables: [("PARLEY_LEASE", lease)], grace: grace.span, guardian: guardian,
+            command, environment: environment, grace: grace.span, guardian: guardian,
             keeping: "lease \(lease)"
         ) { client throws(ClientError) in _ = try client.renew(lease: lease) }
         guard case .ended(let code) = end else {

@@ -9,10 +9,11 @@ private let runDiscussion = """
     node that answers: the death of a node, also of the leader, does not disturb it. When this program is \
     killed the command ends with it, and it is free at the latest a second after --ttl. When it is lost, \
     since no node renewed it in time or somebody took it away, the command gets SIGTERM, after --grace \
-    SIGKILL. A command may work on for that long: let what it writes carry its token (PARLEY_FENCE is the \
-    value of a Parley-Fence header), and whatever comes too late is refused.
+    SIGKILL. A command may work on for that long: let what it writes carry its token \
+    (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the value of a Parley-Fence header), and whatever comes too late \
+    is refused.
 
-    Signals are passed on to the command.
+    Signals are passed on to the command. It inherits the endpoints, the TLS files and the credential.
 
     Exits with 75 if it was not free within --wait, with 76 if it was lost, with 126 or 127 if the \
     command can't be run, else as the command does.

@@ -7,10 +7,11 @@ import Platform
 /// Runs a command for each change that a watch tells.
 struct ChangeRunner {
     private let words: [String]
+    private let endpoints: [Endpoint]
     private let guardian: Guardian
 
-    init(_ words: [String]) throws(CommandFailure) {
-        self.words = words
+    init(_ words: [String], endpoints: [Endpoint]) throws(CommandFailure) {
+        (self.words, self.endpoints) = (words, endpoints)
         guardian = try startGuardian()
     }
 
@@ -27,7 +28,8 @@ struct ChangeRunner {
         let variables = [("PARLEY_EVENT", event), ("PARLEY_KEY", key), ("PARLEY_REVISION", "\(revision)")]
         var problem: String?
         do throws(SystemError) {
-            let ending = try run(variables, input: change.bytes("value") ?? [])
+            let ending = try run(
+                ChildEnvironment(variables, endpoints: endpoints), input: change.bytes("value") ?? [])
             if ending != .exited(0) { problem = ending?.description }
         } catch { problem = "\(error)" }
         guard let problem else { return }
@@ -35,9 +37,9 @@ struct ChangeRunner {
     }
 
     private func run(
-        _ variables: [(name: String, value: String)], input: [UInt8]
+        _ environment: ChildEnvironment, input: [UInt8]
     ) throws(SystemError) -> Ending? {
-        var (command, end) = try start(variables)
+        var (command, end) = try start(environment)
         // Not all that is written need be read.
         try? Terminal.writeAll(input, to: end)
         close(end)
@@ -46,13 +48,13 @@ struct ChangeRunner {
 
     /// The command, and where its standard input is written to.
     private func start(
-        _ variables: [(name: String, value: String)]
+        _ environment: ChildEnvironment
     ) throws(SystemError) -> (StartedCommand, Int32) {
         let pipe = try Pipe.make()
         let end = pipe.reading.number
         // On a terminal it hears the same keys as this program.
         let command = try StartedCommand(
-            words, variables: variables, hasOwnGroup: isatty(STDIN_FILENO) == 0, guardian: guardian
+            words, environment: environment, hasOwnGroup: isatty(STDIN_FILENO) == 0, guardian: guardian
         ) { actions in posix_spawn_file_actions_adddup2(&actions, end, STDIN_FILENO) }
         return (command, pipe.keepWriting())
     }

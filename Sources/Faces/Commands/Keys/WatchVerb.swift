@@ -64,7 +64,7 @@ struct Watch: ParsableCommand, TakesBytes {
         let stream = ChangeStream(
             query, from: begin, endpoints: client.endpoints, timeout: client.timeout)
         stream.isEstablished = from == nil && !snapshot
-        let runner = command.isEmpty ? nil : try ChangeRunner(command)
+        let runner = command.isEmpty ? nil : try ChangeRunner(command, endpoints: client.endpoints)
         var left = max ?? .max
         try calling { () throws(ClientError) in
             try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in

@@ -118,6 +118,7 @@ struct JobRun: ~Copyable {
         while true {
             do throws(ClientError) {
                 let answer = try client.perform(call)
+                if answer.status == 429 { throw .refused(Problem(answer)) }
                 outage.succeeded()
                 hasConnected = true
                 return answer
@@ -187,9 +188,10 @@ struct JobRun: ~Copyable {
         do throws(SystemError) {
             process = try TaskProcess.start(
                 command,
-                variables: [
-                    ("PARLEY_JOB", job), ("PARLEY_PART", "\(part.number)"), ("PARLEY_TOKEN", "\(part.token)"),
-                ], payload: part.input, guardian: guardian, waking: poller)
+                environment: ChildEnvironment(
+                    [("PARLEY_JOB", job), ("PARLEY_PART", "\(part.number)")], fencingToken: part.token,
+                    endpoints: client.endpoints),
+                payload: part.input, guardian: guardian, waking: poller)
         } catch {
             // It can't be run here for any part: others may.
             _ = try? client.perform(report(part, "/release"))

@@ -203,7 +203,7 @@ struct JobVerb: ParsableCommand {
             discussion: """
                 The command gets the part on standard input: a text as it is, anything else as JSON. What it \
                 prints is the result. If it exits with another code than 0 the part has failed. PARLEY_JOB, \
-                PARLEY_PART and PARLEY_TOKEN tell it what it works on.
+                PARLEY_PART and PARLEY_FENCING_TOKEN tell it what it works on.
 
                 Prints the job when that is finished, and exits with 1 unless it is completed.
                 """)

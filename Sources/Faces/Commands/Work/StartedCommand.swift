@@ -21,22 +21,22 @@ struct StartedCommand {
     private(set) var isStopping = false
     private var wasAskedToEnd = false
 
-    /// Starts a command, which is looked up in `PATH`, with some variables more. Before it runs, `connect` is
+    /// Starts a command, which is looked up in `PATH`. Before it runs, `connect` is
     /// done to its descriptors.
     init(
-        _ words: [String], variables: [(name: String, value: String)], hasOwnGroup: Bool,
+        _ words: [String], environment: ChildEnvironment, hasOwnGroup: Bool,
         guardian: Guardian, connect: (inout posix_spawn_file_actions_t) -> Void = { _ in }
     ) throws(SystemError) {
         self.guardian = guardian
         let mark: String
         (number, mark) = try guardian.expect()
         // A command may itself run others in this way, and belongs to both.
-        let marks = (Environment.process[ProcessTree.variable] ?? "") + mark
+        var environment = environment
+        environment.set(ProcessTree.variable, (Environment.process[ProcessTree.variable] ?? "") + mark)
         do throws(SystemError) {
             process = try Spawn.start(
-                words[0], words,
-                environment: Spawn.environment(with: variables + [(ProcessTree.variable, marks)]),
-                searchesPath: true, hasOwnGroup: hasOwnGroup, connect: connect)
+                words[0], words, environment: environment.lines(), searchesPath: true,
+                hasOwnGroup: hasOwnGroup, connect: connect)
         } catch {
             guardian.ended(number)
             throw error

@@ -48,10 +48,10 @@ struct TaskProcess: ~Copyable {
 
     /// Starts a command in a process group of its own. Its pipes wake the poller.
     static func start(
-        _ words: [String], variables: [(name: String, value: String)], payload: [UInt8],
+        _ words: [String], environment: ChildEnvironment, payload: [UInt8],
         guardian: Guardian, waking poller: borrowing Poller
     ) throws(SystemError) -> TaskProcess {
-        let (command, input, output, errors) = try start(words, variables, guardian)
+        let (command, input, output, errors) = try start(words, environment, guardian)
         let process = TaskProcess(
             command, payload, input: Descriptor(owning: input), output: Descriptor(owning: output),
             errors: Descriptor(owning: errors))
@@ -76,7 +76,7 @@ struct TaskProcess: ~Copyable {
     }
 
     private static func start(
-        _ words: [String], _ variables: [(name: String, value: String)], _ guardian: Guardian
+        _ words: [String], _ environment: ChildEnvironment, _ guardian: Guardian
     ) throws(SystemError) -> (StartedCommand, Int32, Int32, Int32) {
         try starting.withLock { _ throws(SystemError) in
             let input = try Pipe.make()
@@ -84,7 +84,7 @@ struct TaskProcess: ~Copyable {
             let errors = try Pipe.make()
             let ends = [input.reading.number, output.writing.number, errors.writing.number]
             let command = try StartedCommand(
-                words, variables: variables, hasOwnGroup: true, guardian: guardian
+                words, environment: environment, hasOwnGroup: true, guardian: guardian
             ) { actions in
                 for (place, end) in ends.enumerated() {
                     posix_spawn_file_actions_adddup2(&actions, end, Int32(place))

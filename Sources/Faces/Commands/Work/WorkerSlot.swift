@@ -124,8 +124,8 @@ struct WorkerSlot: ~Copyable {
         ]
         do throws(SystemError) {
             var process = try TaskProcess.start(
-                settings.command, variables: variables, payload: task.payload,
-                guardian: control.guardian, waking: poller)
+                settings.command, environment: ChildEnvironment(variables, endpoints: settings.endpoints),
+                payload: task.payload, guardian: control.guardian, waking: poller)
             return follow(&process, &hold)
         } catch {
             // No other task would fare better.

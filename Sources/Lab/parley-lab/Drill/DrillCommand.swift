@@ -151,7 +151,7 @@ struct DrillCommand: ParsableCommand {
         var cluster = DrillCluster(nodes: [], voters: [])
         for member in known.items("members") ?? [] {
             guard let name = member.text("name"), let url = member.text("url"),
-                let endpoint = Endpoint(url)?.with(token: client.endpoints[0].token)
+                let endpoint = Endpoint(url)?.with(credentialsOf: client.endpoints[0])
             else { continue }
             cluster.nodes.append(.init(name: name, endpoint: endpoint))
             if member.text("role") == "voter" { cluster.voters.append(name) }

@@ -1,0 +1,103 @@
+// Where a command finds its credential. It is never an argument, which every user of the machine could read.
+
+import Glibc
+import ParleyClient
+import Platform
+import Synchronization
+
+/// The environment variables that carry credentials.
+package enum CredentialVariable {
+    package static let token = "PARLEY_AUTH_TOKEN"
+    package static let file = "PARLEY_TOKEN_FILE"
+    /// The older name of both the credential and the fencing token. A number is a fencing token.
+    package static let legacy = "PARLEY_TOKEN"
+    /// Set if a parent `parley` filled in ``token``, which then ranks below what the script sets itself.
+    package static let inherited = "PARLEY_AUTH_INHERITED"
+}
+
+extension Environment {
+    /// The same without any credential.
+    package var withoutCredentials: Environment {
+        without(CredentialVariable.token, CredentialVariable.legacy, CredentialVariable.file)
+    }
+
+    /// `PARLEY_TOKEN`, unless it holds a fencing token.
+    var legacyToken: String? {
+        self[CredentialVariable.legacy].flatMap { UInt64($0) == nil ? $0 : nil }
+    }
+
+    /// The variable that supplies the credential if no flag does.
+    var credentialVariable: String? {
+        let own = self[CredentialVariable.token].map { _ in CredentialVariable.token }
+        let others =
+            legacyToken.map { _ in CredentialVariable.legacy }
+            ?? self[CredentialVariable.file].map { _ in CredentialVariable.file }
+        return self[CredentialVariable.inherited] == nil ? own ?? others : others ?? own
+    }
+
+    /// A warning if the two names hold different credentials: the older one may have been meant.
+    package var credentialConflict: String? {
+        guard credentialVariable == CredentialVariable.token, let legacyToken,
+            legacyToken != self[CredentialVariable.token]
+        else { return nil }
+        return "\(CredentialVariable.legacy) is ignored, because \(CredentialVariable.token) is set"
+    }
+
+    /// The endpoints with the credential from `tokenFile`, or else from the environment.
+    func authenticated(_ endpoints: [Endpoint], tokenFile: String?) throws(CommandFailure) -> [Endpoint] {
+        let variable = credentialVariable
+        if let path = tokenFile ?? (variable == CredentialVariable.file ? self[CredentialVariable.file] : nil)
+        {
+            let source = try TokenFile.source(path)
+            return endpoints.map { $0.with(tokenSource: source) }
+        }
+        guard let variable, let text = self[variable] else { return endpoints }
+        let token = try TokenFile.token(in: text.rawBytes, from: variable)
+        return endpoints.map { $0.with(token: token) }
+    }
+}
+
+/// Reads token files.
+enum TokenFile {
+    /// A pipe can be read only once, and a command may create several clients.
+    private static let pipes = Mutex<[String: TokenSource]>([:])
+
+    /// A source that follows the file, or keeps the first token of a pipe or a descriptor.
+    static func source(_ path: String) throws(CommandFailure) -> TokenSource {
+        var status = stat()
+        let isDescriptor = path == "/dev/stdin" || path.hasPrefix("/dev/fd/") || path.hasPrefix("/proc/self/")
+        if !isDescriptor, stat(cString(path), &status) == 0, status.st_mode & S_IFMT == S_IFREG {
+            return TokenSource(token: try read(path), file: absolutePath(path)) { try? read(path) }
+        }
+        if let source = pipes.withLock({ $0[path] }) { return source }
+        let source = TokenSource(token: try read(path), file: nil, gracePeriod: .zero) { nil }
+        pipes.withLock { $0[path] = source }
+        return source
+    }
+
+    private static func read(_ path: String) throws(CommandFailure) -> String {
+        let bytes = try system("can't read the token in \(path)") { () throws(SystemError) in
+            let input = try openInput(path)
+            return try Terminal.readAll(input.number, limit: 4_096) ?? []
+        }
+        return try token(in: bytes, from: path)
+    }
+
+    /// The token without a byte order mark and surrounding white space.
+    static func token(in bytes: [UInt8], from origin: String) throws(CommandFailure) -> String {
+        let text = bytes.dropFirst(bytes.starts(with: [0xef, 0xbb, 0xbf]) ? 3 : 0)
+        let words = text.split { [9, 10, 13, 32].contains($0) }
+        guard words.count == 1, words[0].allSatisfy({ (33...126).contains($0) }) else {
+            throw .usage("\(origin) holds no token: parley login makes one")
+        }
+        return String(decoding: words[0], as: UTF8.self)
+    }
+}
+
+/// A path that stays valid in another working directory. Symbolic links are kept, since rotation swaps them.
+func absolutePath(_ path: String) -> String {
+    guard !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
+    defer { free(directory) }
+    return String(standingFor: Array(UnsafeRawBufferPointer(start: directory, count: strlen(directory))))
+        + "/" + path
+}

@@ -1,0 +1,121 @@
+import Glibc
+public import Primitives
+
+/// Decides whether a rejected request is sent again, and waits until then: after a 401 with a rotated token,
+/// and after the `Retry-After` of a 429 or of an overloaded server. None of these has applied a write.
+struct RetryPolicy {
+    enum Decision {
+        case retry
+        /// The response stands.
+        case done
+        /// The deadline passed while the token's replacement is still expected.
+        case awaitingToken
+    }
+
+    /// A retry with less time than this would risk an unknown outcome instead of a clear rejection.
+    private static let minimumAttempt = Duration.milliseconds(400)
+    /// Bounds the retries for a source that returns a different token each time.
+    private static let maxTokenRetries = 8
+
+    private let started = ContinuousClock.now
+    private let deadline: ContinuousClock.Instant
+    private let tokenSource: TokenSource?
+    private var sentToken: String?
+    private var tokenRetries = 0
+
+    init(timeout: Instant.Span, tokenSource: TokenSource?) {
+        deadline = started + .nanoseconds(timeout.nanoseconds)
+        self.tokenSource = tokenSource
+        sentToken = tokenSource?.token
+    }
+
+    /// The time until the deadline.
+    var remaining: Instant.Span { max(.milliseconds(1), (deadline - .now).span) }
+
+    mutating func decide(after answer: Answer) -> Decision {
+        if answer.status == 401 { return replaceToken() }
+        if answer.status < 400 { tokenSource?.markAccepted() }
+        return answer.status == 429 && wait(answer.retryAfter) ? .retry : .done
+    }
+
+    /// Whether to retry after every endpoint has failed. Other 503s than these come after the node itself has
+    /// waited. A 503 without a code is a proxy's.
+    mutating func shouldRetry(after error: ClientError) -> Bool {
+        guard case .unavailable(_, let problem?) = error, problem.status == 503 else { return false }
+        return ["overloaded", ""].contains(problem.code) && wait(problem.retryAfter)
+    }
+
+    /// Sleeps for `delay` and returns true, if that leaves time for another attempt.
+    mutating func wait(_ delay: Instant.Span?) -> Bool {
+        guard let delay else { return false }
+        let earliest = ContinuousClock.now + .nanoseconds(max(delay, .milliseconds(50)).nanoseconds)
+        let latest = deadline - Self.minimumAttempt
+        guard earliest <= latest else { return false }
+        // Jitter keeps clients that share a limit from returning together.
+        Self.sleep(until: min(earliest + .milliseconds(Int.random(in: 0...200)), latest))
+        sentToken = tokenSource?.token
+        return true
+    }
+
+    /// The request for a retry: a long poll waits only for the rest of its time. A request with an
+    /// idempotency key has to stay as it is.
+    func shortened(_ call: Call) -> Call {
+        guard !call.fields.contains(where: { $0.name == "Idempotency-Key" }),
+            let index = call.query.firstIndex(where: { $0.name == "wait" }),
+            let text = call.query[index].value, text.hasSuffix("ms"), let wait = Int64(text.dropLast(2)),
+            wait > 0
+        else { return call }
+        var call = call
+        call.query[index].value = "\(max(1, wait - (ContinuousClock.now - started).span.milliseconds))ms"
+        return call
+    }
+
+    private mutating func replaceToken() -> Decision {
+        guard let tokenSource, let rejected = sentToken, tokenRetries < Self.maxTokenRetries else {
+            return .done
+        }
+        switch tokenSource.replacement(for: rejected, until: deadline) {
+        case .none: return .done
+        case .pending: return .awaitingToken
+        case .found:
+            tokenRetries += 1
+            sentToken = tokenSource.token
+            return .retry
+        }
+    }
+
+    static func sleep(until end: ContinuousClock.Instant) {
+        while case let left = (end - .now).span, left > .zero {
+            usleep(UInt32(min(left, .milliseconds(500)).microseconds))
+        }
+    }
+}
+
+/// A rate limit whose `Retry-After` outlasted a request's timeout. A caller that repeats the request in a
+/// loop gets the same response until then, without reaching the node.
+struct Throttle {
+    private let method: String
+    private let path: String
+    private let end: ContinuousClock.Instant
+    let answer: Answer
+
+    init?(_ call: Call, _ answer: Answer) {
+        guard answer.status == 429, let delay = answer.retryAfter, Problem(answer).code == "rate_limited"
+        else { return nil }
+        (method, path, self.answer) = (call.method, call.path, answer)
+        end = .now + .nanoseconds(delay.nanoseconds)
+    }
+
+    /// How long `call` still has to wait; nil if it may be sent.
+    func delay(for call: Call) -> Instant.Span? {
+        let left = (end - .now).span
+        return call.method == method && call.path == path && left > .zero ? left : nil
+    }
+}
+
+extension Answer {
+    /// The seconds of the `Retry-After` field, up to an hour. Parley never sends the field's date format.
+    public var retryAfter: Instant.Span? {
+        field("retry-after").flatMap { UInt32($0) }.map { .seconds(Int(min($0, 3_600))) }
+    }
+}
