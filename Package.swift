@@ -130,7 +130,10 @@ let package = Package(
         target("Faces/Console", ["Primitives", "Platform", "ParleyClient", arguments]),
         target(
             "Faces/Bench",
-            ["Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", arguments]),
+            [
+                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "COpenSSL",
+                arguments,
+            ]),
         target(
             "Faces/Commands",
             ["Primitives", "Findings", "JSON", "Platform", "ParleyClient", "Console", "Bench", arguments],

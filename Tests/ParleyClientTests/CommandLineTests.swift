@@ -52,7 +52,7 @@ private func serve(
             (["list", "--limit", "0"], "--limit"),
             (["get", "k", "--endpoints", "a:1,a:b"], "--endpoints"), (["bench", "--rate", "0"], "--rate"),
             (["bench", "--pids", "0"], "--pids"), (["bench", "jump"], "jump"),
-            (["bench", "--endpoints", "https://a"], "--endpoints"), (["dance"], "dance"),
+            (["bench", "--endpoints", "http://a/b"], "--endpoints"), (["dance"], "dance"),
             (["check", "--clients", "0"], "--clients"), (["simulate", "--profile", "huge"], "--profile"),
             (["check", "--prefix", ""], "--prefix"), (["check", "--rate", "1000001"], "--rate"),
             (["check", "--reads", "101"], "--reads"), (["check", "--timeout", "2m"], "--timeout"),

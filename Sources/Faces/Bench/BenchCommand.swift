@@ -42,6 +42,9 @@ struct BenchCommand: ParsableCommand {
               parley bench put get --connections 64 --duration 10s
               parley bench put --rate 5000 --pids $(pgrep -d, parley)
               parley bench --etcd --endpoints http://127.0.0.1:2379
+
+            The token and the TLS files come from the environment: PARLEY_AUTH_TOKEN or \
+            PARLEY_TOKEN_FILE, PARLEY_CA, PARLEY_CLIENT_CERT and PARLEY_CLIENT_KEY.
             """)
 
     @Argument(help: ArgumentHelp("What to measure. (default: all)", valueName: "operation"))
@@ -152,7 +155,7 @@ struct BenchCommand: ParsableCommand {
     func targets(_ environment: Environment) throws(CommandFailure) -> [BenchTarget] {
         var targets: [BenchTarget] = []
         for endpoint in try environment.endpoints(target.endpoints) {
-            targets.append(try BenchTarget(endpoint))
+            targets.append(try BenchTarget(endpoint, environment))
         }
         return targets
     }

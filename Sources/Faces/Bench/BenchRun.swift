@@ -12,21 +12,27 @@ struct BenchTarget {
     var address: String
     /// For the `Host` field, and what shows who asks after it.
     var host: [UInt8]
+    /// Nil for plain HTTP.
+    var tls: BenchTLSContext?
 
-    init(_ endpoint: Endpoint) throws(CommandFailure) {
-        guard endpoint.url.hasPrefix("http://"), !endpoint.url.dropFirst(7).contains("/") else {
-            throw .usage("--endpoints: bench speaks plain HTTP to a server's root, not \(endpoint)")
+    init(_ endpoint: Endpoint, _ environment: Environment = .process) throws(CommandFailure) {
+        let isEncrypted = endpoint.url.hasPrefix("https://")
+        let authority = String(endpoint.url.dropFirst(isEncrypted ? 8 : 7))
+        guard !authority.contains("/") else {
+            throw .usage("--endpoints: bench needs a URL without a path, not \(endpoint)")
         }
-        let authority = String(endpoint.url.dropFirst(7))
+        tls = isEncrypted ? try BenchTLSContext(environment) : nil
         let credentials = endpoint.token.map { "\r\nAuthorization: Bearer \($0)" } ?? ""
         host = Array((authority + credentials).utf8)
-        address = SocketAddress.split(authority) == nil ? authority + ":80" : authority
+        address =
+            SocketAddress.split(authority) == nil ? authority + (isEncrypted ? ":443" : ":80") : authority
     }
 }
 
 /// One connection and the request that is under way on it.
 private final class BenchConnection {
     let descriptor: Descriptor
+    let tls: BenchTLSSession?
     let target: Int
     var parser = ResponseParser()
     var output: [UInt8] = []
@@ -36,8 +42,9 @@ private final class BenchConnection {
     var sent = Instant.zero
     var waitsToWrite = false
 
-    init(_ descriptor: consuming Descriptor, target: Int) {
+    init(_ descriptor: consuming Descriptor, tls: BenchTLSSession?, target: Int) {
         self.descriptor = descriptor
+        self.tls = tls
         self.target = target
     }
 }
@@ -187,7 +194,8 @@ struct BenchRun: ~Copyable {
     private mutating func write(_ place: Int, _ connection: BenchConnection) {
         while connection.written < connection.output.count {
             let transfer = connection.output.withUnsafeBytes { bytes in
-                connection.descriptor.send(UnsafeRawBufferPointer(rebasing: bytes[connection.written...]))
+                let rest = UnsafeRawBufferPointer(rebasing: bytes[connection.written...])
+                return connection.tls?.send(rest) ?? connection.descriptor.send(rest)
             }
             switch transfer {
             case .moved(let count): connection.written += count
@@ -217,7 +225,9 @@ struct BenchRun: ~Copyable {
         guard let connection = connections[place] else { return }
         if event.isWritable && connection.waitsToWrite { write(place, connection) }
         guard event.isReadable || event.hasFailed, connections[place] != nil else { return }
-        let transfer = buffer.withUnsafeMutableBytes { connection.descriptor.receive(into: $0) }
+        let transfer = buffer.withUnsafeMutableBytes { bytes in
+            connection.tls?.receive(into: bytes) ?? connection.descriptor.receive(into: bytes)
+        }
         switch transfer {
         case .moved(let count): receive(place, connection, count)
         case .blocked: return
@@ -253,21 +263,36 @@ struct BenchRun: ~Copyable {
     // MARK: Connections
 
     private mutating func open(_ place: Int) throws(CommandFailure) {
-        let target = place % targets.count
+        try adopt(try connect(to: place % targets.count), place)
+    }
+
+    private func connect(to index: Int) throws(CommandFailure) -> BenchConnection {
+        let target = targets[index]
+        let descriptor: Descriptor
         do throws(ListenError) {
-            try adopt(try Descriptor.connected(to: targets[target].address), place, target)
+            descriptor = try Descriptor.connected(to: target.address)
         } catch {
-            throw CommandFailure(.unavailable, "\(targets[target].address): \(reason(error))")
+            throw CommandFailure(.unavailable, "\(target.address): \(reason(error))")
         }
+        guard let context = target.tls else { return BenchConnection(descriptor, tls: nil, target: index) }
+        let host = SocketAddress.split(target.address)?.host ?? target.address
+        let session: BenchTLSSession
+        do throws(CommandFailure) {
+            session = try BenchTLSSession(
+                context, socket: descriptor.number, host: host, timeout: requestTimeout)
+        } catch {
+            throw CommandFailure(error.code, "\(target.address): \(error.message)")
+        }
+        return BenchConnection(descriptor, tls: session, target: index)
     }
 
     /// Tries one connection again, at any target.
     private mutating func reopen(_ place: Int, at now: Instant) {
         for step in targets.indices {
             let target = (place + step) % targets.count
-            guard let descriptor = try? Descriptor.connected(to: targets[target].address) else { continue }
+            guard let connection = try? connect(to: target) else { continue }
             idle.removeLast()
-            if (try? adopt(descriptor, place, target)) != nil { return }
+            if (try? adopt(connection, place)) != nil { return }
             idle.append(place)
         }
         // No connection at all: with a fixed rate the requests that are due go on waiting.
@@ -275,15 +300,13 @@ struct BenchRun: ~Copyable {
         reopenAt = now + .milliseconds(20)
     }
 
-    private mutating func adopt(
-        _ descriptor: consuming Descriptor, _ place: Int, _ target: Int
-    ) throws(ListenError) {
+    private mutating func adopt(_ connection: BenchConnection, _ place: Int) throws(CommandFailure) {
         do throws(SystemError) {
-            try poller.add(descriptor, token: UInt64(place), for: .read)
+            try poller.add(connection.descriptor, token: UInt64(place), for: .read)
         } catch {
-            throw .refused(targets[target].address, error)
+            throw CommandFailure(.unavailable, "\(targets[connection.target].address): \(error.reason)")
         }
-        connections[place] = BenchConnection(descriptor, target: target)
+        connections[place] = connection
         idle.append(place)
     }
 
