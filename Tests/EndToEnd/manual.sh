@@ -3,18 +3,24 @@
 # cluster. What stands behind a command, after two blanks and "#", has to be in its answer; "…" is anything. Without such
 # a comment the answer must not be a problem. Blocks right below an HTML comment are not run. Links to files and headings
 # must lead there. SHOW=1 prints the answers.
+# SECURED=tls runs them over TLS. SECURED=auth also enables authentication: a line "Permissions: `GRANT` ..." in a page is then
+# all that the user may do, up to the next such line. See manual-secured.sh.
 . "$(dirname "$0")/lib.sh"
+SECURED=${SECURED:-}
+[ -z "$SECURED" ] || . "$(dirname "$0")/secured.sh"
 ROOT=$(cd "$(dirname "$0")/../.." && pwd)
 MANUAL=Sources/Faces/parley/parley.docc
 PAGES=("$@")
-[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Work,Messages,Running,Membership,Backups,Memory,TryingOut,Releases,Consistency,Trouble,Security}.md)
+[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Work,Messages,Running,Membership,Backups,Memory,TryingOut,Releases,Consistency,Trouble}.md)
+[ $# -gt 0 ] || [ "$SECURED" = auth ] || PAGES+=("$MANUAL/Security.md")
 
 # commands PAGE: the lines of its shell blocks, each with its number, and with this test's ports
 commands() {
     awk '/^```/ { inside = !inside && /^```sh$/ && last !~ /^<!--/; last = ""; next }
-        inside { print NR "\t" $0 }
+        inside || /^Permissions: / { print NR "\t" $0 }
         !inside && NF { last = $0 }' "$ROOT/$1" |
-        sed "s/127\.0\.0\.1:7071/127.0.0.1:$PORT/g; s/127\.0\.0\.1:7072/127.0.0.1:$((PORT + 1))/g; s/127\.0\.0\.1:7073/127.0.0.1:$((PORT + 2))/g"
+        sed "s/127\.0\.0\.1:7071/127.0.0.1:$PORT/g; s/127\.0\.0\.1:7072/127.0.0.1:$((PORT + 1))/g; s/127\.0\.0\.1:7073/127.0.0.1:$((PORT + 2))/g" |
+        sed "${SECURED:+s,http://127,https://127,g}"
 }
 fits() { # fits WANTED FILE: the file has the parts of the text in their order; without a text, no problem
     local part rest
@@ -42,13 +48,22 @@ paste() {
     done
     failure "$place" "$command (ended with $code)" "$wanted" "$answer"
 }
+permit() { # permit LINE: the user gets the grants that the line has in backticks, and no others
+    local grants
+    [ "$SECURED" = auth ] || return 0
+    mapfile -t grants < <(grep -oE '`[a-z,]+=[^` ]+`' <<<"$1" | tr -d '`' || true)
+    grant reader "${grants[@]}"
+    act_as reader
+}
 run() { # run PAGE: a line that begins with blanks belongs to the command before
     local name=${1##*/} number line place= command= wanted= background=() comment='^(.*[^ ])  +# (.*)$'
+    permit ''
     while IFS=$'\t' read -r number line; do
         if [[ $line != ' '* ]]; then
             [ -z "$command" ] || paste "$place" "$command" "$wanted"
             place=${name%.md}:$number command= wanted=
         fi
+        if [[ $line == 'Permissions: '* ]]; then permit "$line"; continue; fi
         [[ $line =~ $comment ]] && line=${BASH_REMATCH[1]} wanted=${BASH_REMATCH[2]}
         command+=${command:+$'\n'}$line
     done < <(commands "$1"; echo)
@@ -72,10 +87,10 @@ for page in "${PAGES[@]}" "$MANUAL/parley.md"; do
         leads "$ROOT/$(dirname "$page")" "$ROOT/$page" "$link" || bad "$page links to $link, which is not there"
     done < <(sed 's/](\([^):]*\))/\n](\1\n/g' "$ROOT/$page" | sed -n 's/^](//p')
 done
-start_all --enable-faults
-wait_ready
+if [ -n "$SECURED" ]; then start_secured --enable-faults; else start_all --enable-faults; wait_ready; fi
+[ "$SECURED" != auth ] || enable_authentication
 mkdir "$WORK/answers" "$WORK/folder"
-printf 'silent\nshow-error\nmax-time = 30\n' >"$WORK/.curlrc"
+printf 'silent\nshow-error\nmax-time = 30\n' >>"$WORK/.curlrc"
 export CURL_HOME=$WORK PARLEY_ENDPOINTS PATH="$(dirname "$PARLEY_BIN"):$PATH"
 PARLEY_ENDPOINTS=$(endpoints)
 (   # in a shell of their own: what they start and wait for is theirs

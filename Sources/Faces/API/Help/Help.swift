@@ -27,7 +27,7 @@ enum Help {
         curl "$P/kv?prefix=config/&count"                         # how many
         curl -H 'Accept: application/x-ndjson' "$P/kv" > backup.ndjson   # everything, one line a key
         curl $P/kv --data-binary @backup.ndjson                   # and back
-        curl -o all.parley $P/snapshots/latest                    # locks, queues and tasks too: parley restore
+        curl -o all.parley $P/snapshots/latest                    # everything, for parley restore (admin)
         curl -X DELETE "$P/kv?prefix=tmp/"                        # delete many at once
         curl $P/txn --json '{"if":[{"key":"a","absent":true}],"then":[{"put":{"key":"a","value":"1"}}]}'   # all or nothing
         curl -X POST "$P/leases?ttl=30s&id=web1" ; curl -X POST $P/leases/web1/renew   # a lease, once more
@@ -42,9 +42,9 @@ enum Help {
         curl "$P/kv/config/db?consistency=stale"                  # from this node's copy, without a quorum
         curl $P/cluster?pretty                                    # the cluster
         curl $P/members ; curl $P/leader                          # who is there, who leads
-        curl -X DELETE $P/members/n3                              # send a member away
+        curl -X DELETE $P/members/n3                              # send a member away (admin)
         curl "$P/leader?here"                                     # 200 only on the leader, for load balancers
-        curl -X POST "$P/leader/transfer?to=n2"                   # move leadership
+        curl -X POST "$P/leader/transfer?to=n2"                   # move leadership (admin)
         curl "$P/spec/raft?pretty" ; curl -N "$P/transitions?algorithm=raft"   # an algorithm, and its steps
         curl $P/state                                             # this node as a process
         curl $P/messages/n2 -d hello ; curl "$P/inbox/n1?wait=10s&ack=auto"   # messages between nodes
@@ -331,10 +331,10 @@ enum Help {
             curl $P/messages/me -d hello                                   to it, from any node
             curl $P/messages --json '{"to":["n2","n3"],"body":"hello"}'    to several; "*" is all others
             curl $P/messages --json '[{"to":"n2","body":"1"},{"to":"n2","body":"2"}]'   up to 1,000 in one request
-            curl -L "$P/inbox/me?wait=10s&ack=auto"                        read and take out: other nodes redirect
-            curl "$P/inbox/n2"                                             look only
-            curl -NL "$P/inbox/me/stream"                                  each as it comes, a line each
-            curl -X POST "$P/inbox/n2/ack?upto=ID"                         take out all up to a message
+            curl --location-trusted "$P/inbox/me?wait=10s&ack=auto"        read and take out: other nodes redirect
+            curl --location-trusted "$P/inbox/n2"                          look only
+            curl -N --location-trusted "$P/inbox/me/stream"                each as it comes, a line each
+            curl --location-trusted -X POST "$P/inbox/n2/ack?upto=ID"      take out all up to a message
             curl "$P/messages/n2?delivery=reliable&ordering=fifo" -d one   in the order in which they are sent
             curl $P/messages/ID                                            what became of it: sent, delivered, acked
 
@@ -349,9 +349,9 @@ enum Help {
             Messages are kept in memory until they are taken out: only logged ones survive a crash of that node.
             A full inbox refuses them, and GET /messages/ID says so.
 
-            curl -L -X PUT $P/participants/me/state --json '{"load":3}'    what others may read of you
-            curl -L $P/participants/me/state                               with at=HLC: what they were told then
-            curl -L $P/participants/me/step --json '{"take":["ID"],"state":{"load":4},"send":[{"to":"n2","body":"x"}]}'
+            curl --location-trusted -X PUT $P/participants/me/state --json '{"load":3}'    what others may read of you
+            curl --location-trusted $P/participants/me/state               with at=HLC: what they were told then
+            curl --location-trusted $P/participants/me/step --json '{"take":["ID"],"state":{"load":4},"send":[{"to":"n2","body":"x"}]}'
                                                                            all of it at once, or nothing
             curl -X POST "$P/state/snapshot?pretty"    all states, and the messages between them, as they can have
                                                        been at one time: nobody stops for it
@@ -480,7 +480,7 @@ enum Help {
             The disk is full, or memory is
 
             df -h DATA-DIR ; curl "$P/kv?count"          how much is free, and how many keys there are
-            curl -X DELETE "$P/kv?prefix=tmp/" ; curl -X PATCH "$P/compaction?max_age=1m"
+            curl -X DELETE "$P/kv?prefix=tmp/" ; curl -X PATCH "$P/compaction?max_age=1m"    (admin)
                                                          deletions are taken even then; what was deleted, and
                                                          history that you shorten, is free after some seconds
 

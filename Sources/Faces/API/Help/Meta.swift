@@ -11,7 +11,9 @@ extension NativeAPI {
         case .root:
             // Browsers name the type; curl takes any.
             let isForPage = AcceptedTypes(of: asked.request).names("text/html", before: "text/plain")
-            var response = isForPage ? Page.redirect : page(Help.cheatSheet(settings), asked)
+            var response =
+                isForPage
+                ? Page.redirect : page(Help.withPermissions(Help.cheatSheet(settings), topic: ""), asked)
             response.addField("Vary", "Accept" as StaticString)
             return response
         case .help: return page(Help.overview, asked)
@@ -25,7 +27,7 @@ extension NativeAPI {
                     "there is no help on '\(readable(topic.utf8))'\(suggestion) Topics: "
                         + names.joined(separator: ", "))
             }
-            return page(text, asked)
+            return page(Help.withPermissions(text, topic: topic), asked)
         case .problems: return document(asked) { write(problemsTo: &$0) }
         case .problem:
             let name = try asked.name("code")

@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# The manual's examples on a cluster with TLS and authentication, with only the permissions that each page names.
+set -euo pipefail
+runner=$(dirname "$0")/manual.sh
+SECURED=auth bash "$runner"
+# This page enables authentication itself.
+SECURED=tls bash "$runner" Sources/Faces/parley/parley.docc/Security.md

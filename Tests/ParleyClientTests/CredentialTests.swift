@@ -1,0 +1,132 @@
+import Console
+import Glibc
+import Platform
+import Primitives
+import Synchronization
+import Testing
+
+@testable import ParleyClient
+
+private func environment(_ variables: [String: String]) -> Environment { Environment { variables[$0] } }
+
+private func token(_ variables: [String: String]) throws -> String? {
+    try environment(variables).endpoints("a:1")[0].token
+}
+
+/// The variables that a command gets from a parent that has these.
+private func child(
+    of variables: [String: String], fencingToken: UInt64? = nil, tokenFile: String? = nil
+) throws -> [String: String] {
+    let parent = environment(variables)
+    let endpoints = try parent.endpoints("a:1,b:2", tokenFile: tokenFile)
+    let lines = ChildEnvironment([], fencingToken: fencingToken, endpoints: endpoints, parent: parent)
+        .lines(inheriting: variables.map { "\($0)=\($1)" })
+    let pairs = lines.map { $0.split(separator: "=", maxSplits: 1).map(String.init) }
+    return Dictionary(uniqueKeysWithValues: pairs.map { ($0[0], $0[1]) })
+}
+
+@Suite(.timeLimit(.minutes(1))) struct `Credentials of commands` {
+    @Test func `a number in PARLEY_TOKEN is a fencing token, and the new name wins`() throws {
+        #expect(try token(["PARLEY_TOKEN": "51"]) == nil)
+        #expect(try token(["PARLEY_TOKEN": "51", "PARLEY_AUTH_TOKEN": "new"]) == "new")
+        let both = ["PARLEY_TOKEN": "old", "PARLEY_AUTH_TOKEN": "new"]
+        #expect(try token(both) == "new")
+        #expect(environment(both).credentialConflict != nil)
+        #expect(environment(["PARLEY_TOKEN": "a", "PARLEY_AUTH_TOKEN": "a"]).credentialConflict == nil)
+    }
+
+    @Test(arguments: ["PARLEY_TOKEN", "PARLEY_AUTH_TOKEN"], [nil, UInt64(51)])
+    func `a child inherits the credential and can override it`(_ name: String, _ fence: UInt64?) throws {
+        let variables = try child(of: [name: "parent"], fencingToken: fence)
+        #expect(try token(variables) == "parent")
+        #expect(variables["PARLEY_ENDPOINTS"] == "http://a:1,http://b:2")
+        #expect(variables["PARLEY_FENCING_TOKEN"] == fence.map { "\($0)" })
+        if fence != nil { #expect(variables["PARLEY_TOKEN"] == "51") }
+        for other in ["PARLEY_TOKEN", "PARLEY_AUTH_TOKEN"] {
+            let overridden = variables.merging([other: "other"]) { $1 }
+            #expect(try token(overridden) == "other")
+            #expect(try token(try child(of: overridden)) == "other")
+            #expect(try token(try child(of: overridden, fencingToken: 52)) == "other")
+        }
+    }
+
+    @Test func `a token file is followed, and passed on by name`() throws {
+        let file = "/tmp/parley-rotated-\(getpid())"
+        defer { unlink(file) }
+        try PrivateFile.write("\u{feff}first \r\n", to: file)
+        let endpoint = try environment([:]).endpoints("a:1", tokenFile: file)[0]
+        #expect(endpoint.token == "first")
+        try PrivateFile.write("", to: file)
+        #expect(endpoint.token == "first")
+        try PrivateFile.write("second\n", to: file)
+        #expect(endpoint.token == "second")
+        let variables = try child(of: ["PARLEY_AUTH_TOKEN": "shadowed"], fencingToken: 1, tokenFile: file)
+        #expect(variables["PARLEY_TOKEN_FILE"] == file && variables["PARLEY_AUTH_TOKEN"] == nil)
+        #expect(try child(of: ["PARLEY_TOKEN": "own"], tokenFile: file)["PARLEY_TOKEN"] == "own")
+        unlink(file)
+        #expect(endpoint.token == "second")
+    }
+}
+
+@Suite(.timeLimit(.minutes(1))) struct `Retries after a rejection` {
+    private static let limited = FakeReply.answer(
+        429, fields: ["Retry-After: 1"], body: #"{"code":"rate_limited"}"#)
+
+    private func client(
+        _ node: FakeEndpoint, timeout: Instant.Span = .seconds(20), source: TokenSource? = nil
+    ) throws -> ClusterClient<CurlTransport> {
+        let endpoint = try #require(Endpoint(node.url))
+        return ClusterClient(
+            endpoints: [source.map(endpoint.with(tokenSource:)) ?? endpoint], timeout: timeout,
+            carrier: CurlTransport())
+    }
+
+    @Test(arguments: [limited, .answer(503, fields: ["Retry-After: 1"], body: #"{"code":"overloaded"}"#)])
+    func `a write waits for Retry-After`(_ rejection: FakeReply) throws {
+        let node = try FakeEndpoint(rejection, .answer(200))
+        var client = try client(node)
+        let start = ContinuousClock.now
+        #expect(try client.perform(Call("PUT", "/kv/a", query: [("wait", "900ms")])).status == 200)
+        #expect(ContinuousClock.now - start >= .seconds(1))
+        #expect(node.lines.count == 2 && node.lines[1].contains("wait=1ms"))
+    }
+
+    @Test func `a Retry-After beyond the timeout fails, and holds back only that request`() throws {
+        let node = try FakeEndpoint(
+            .answer(429, fields: ["Retry-After: 50"], body: #"{"code":"rate_limited"}"#), .answer(200))
+        var client = try client(node)
+        for _ in 0..<3 { #expect(try client.perform(Call("GET", "/kv/a")).status == 429) }
+        #expect(node.requests.count == 1)
+        #expect(try client.perform(Call("POST", "/leases/l-1/renew")).status == 200)
+    }
+
+    @Test func `a held lock's Retry-After is not waited for`() throws {
+        let node = try FakeEndpoint(.answer(409, fields: ["Retry-After: 1"]), .answer(200))
+        var client = try client(node)
+        #expect(try client.perform(Call("POST", "/locks/a/acquire")).status == 409)
+    }
+
+    @Test func `a 401 is retried once the token is replaced`() throws {
+        let node = try FakeEndpoint(.answer(200), .answer(401), .answer(200))
+        // The new token appears a few reads after the rejection.
+        let reads = Atomic(0)
+        let source = TokenSource(token: "old") {
+            node.requests.count >= 2 && reads.add(1, ordering: .relaxed).newValue > 3 ? "new" : nil
+        }
+        var client = try client(node, source: source)
+        for _ in 0..<2 { #expect(try client.perform(Call("PUT", "/kv/a")).status == 200) }
+        #expect(node.requests.map { $0.contains("Bearer new") } == [false, false, true])
+    }
+
+    @Test(arguments: [true, false]) func `a 401 stands without a replacement`(_ hasWorked: Bool) throws {
+        let node = try FakeEndpoint(.answer(401))
+        // A token that never worked is not waited for, however long the grace period is.
+        let source = TokenSource(
+            token: "old", file: nil, gracePeriod: hasWorked ? .milliseconds(100) : .seconds(600)
+        ) { nil }
+        if hasWorked { source.markAccepted() }
+        var client = try client(node, source: source)
+        #expect(try client.perform(Call("GET", "/kv/a")).status == 401)
+        #expect(node.requests.count == 1)
+    }
+}
