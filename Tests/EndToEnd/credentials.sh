@@ -94,16 +94,17 @@ is_gone() { ! kill -0 "$1" 2>/dev/null; }
 for name in "${!running[@]}"; do
     within 10 is_gone "${running[$name]}" || true
     end KILL "$name"
-    same "$name survives the rotation ($(tail -1 "$name.out" | cut -c1-60))" 0 "$STATUS"
+    if [ "$STATUS" = 0 ]; then ok "$name survives the rotation"; else bad "$name ended with $STATUS: $(<"$name.out")"; fi
 done
 started=$SECONDS
 echo parley-0-0 >wrong
-same "a token that never worked fails" 1 "$(parley get late --token-file wrong --timeout 30s 2>/dev/null; echo $?)"
+same "a token that never worked fails" 1 "$(parley get late --token-file wrong --timeout 30s 2>/dev/null || echo $?)"
 check "at once" [ $((SECONDS - started)) -lt 4 ]
 
 # Retry-After
 admin limit set slow --requests 1 >/dev/null
-for key in 1 2 3; do check "put $key waits for the rate limit" parley put "k$key" 1 --token-file slow --timeout 20s >/dev/null; done
+put_slowly() { parley put k 1 --token-file slow --timeout 20s >/dev/null; }
+for n in 1 2 3; do check "put $n waits for the rate limit" put_slowly; done
 is_limited() { [[ $(parley put k 1 --token-file slow --timeout 900ms 2>&1) == *rate_limited* ]]; }
 check "but not beyond --timeout" within 5 is_limited
 same "a lock waits for it too" slow "$(parley lock a --token-file slow -- who-am-i)"
