@@ -46,6 +46,17 @@ import Testing
         #expect(PasswordForm(text) == nil)
     }
 
+    @Test func `are not checked against a stored hash that takes too much memory`() {
+        var form = PasswordForm(
+            salt: [UInt8](repeating: 0, count: 16), hash: [UInt8](repeating: 0, count: 32))
+        #expect(!form.isCostly && form.memoryBytes == PasswordForm.maxMemory(within: 64 << 20))
+        (form.cost, form.blocks, form.lanes) = (17, 16, 1)
+        #expect(form.isCostly)
+        let result = PasswordLoop.result(
+            of: PasswordJob(ticket: 1, password: Self.bytes("x"), form: form), maxMemory: 16 << 20)
+        #expect(!result.isRight && result.warning?.contains("256 MiB") == true)
+    }
+
     @Test func `that were right are remembered for a minute`() {
         var known = KnownPasswords()
         let (now, form) = (Instant.zero + .seconds(100), Self.bytes("form"))

@@ -72,8 +72,8 @@ import Watches
 
     // MARK: Streams
 
-    private func follow(after place: UInt64 = 0, isKnown: Bool = true) -> LogSource<TransitionTrail> {
-        LogSource(trail, TransitionQuery(), after: (place, isKnown), .lines, api)
+    private func follow(after place: UInt64 = 0, isKnown: Bool = true) -> LogSource<ReadableTransitions> {
+        LogSource(ReadableTransitions(trail) { nil }, TransitionQuery(), after: (place, isKnown), .lines, api)
     }
 
     private func lines(_ piece: StreamPiece) -> Int { piece.lines.split(separator: 10).count }

@@ -209,6 +209,17 @@ public struct Permissions: Sendable, Equatable {
         grants.contains { $0.isDenial && $0.concerns(right, kind) && $0.names.contains(name) }
     }
 
+    /// Whether a denial covers a name that Unicode treats as equal to this one.
+    func deniesEquivalent(of name: [UInt8], _ right: Right, _ kind: ThingKind) -> Bool {
+        grants.contains { grant in
+            guard grant.isDenial, grant.concerns(right, kind) else { return false }
+            let (name, denied) = (
+                String(decoding: name, as: UTF8.self), String(decoding: grant.name, as: UTF8.self)
+            )
+            return grant.isPrefix ? name.hasPrefix(denied) : name == denied
+        }
+    }
+
     /// Whether the permissions for other resources reach some leases: those that the resources are under.
     private func includesLeases(_ right: Right) -> Bool {
         guard right == .read || right == .acquire, !denies(right, .leases, Lease.generatedPrefix) else {
@@ -226,7 +237,9 @@ public struct Permissions: Sendable, Equatable {
             guard !grant.isDenial, grant.concerns(right, .leases), grant.names.contains(id.utf8) else {
                 return false
             }
-            if right == .read, !grant.rights.isDisjoint(with: [.read, .watch]) { return true }
+            if right == .read, !grant.rights.isDisjoint(with: Rights([.read, .watch, .admin])) {
+                return true
+            }
             return !grant.name.isEmpty && !(grant.isPrefix && Lease.isGenerated(id))
         } && allow(right, .leases, .name(id))
     }

@@ -50,9 +50,28 @@ package struct Judge: Sendable {
     package func refusal(of needs: [Need]) -> AccessRefusal? {
         do throws(AccessRefusal) {
             try demandIdentity()
-            try demand(all: needs)
+            for need in needs {
+                try demand(need)
+                if need.kind != .kv { try demandUnderAnySpelling(need) }
+            }
             return nil
         } catch { return error }
+    }
+
+    /// Nodes look up topics, inboxes and kinds as strings, for which canonically equivalent spellings are
+    /// equal, so a denial covers those too. Unicode tables differ between releases: not for applying commands.
+    private func demandUnderAnySpelling(_ need: Need) throws(AccessRefusal) {
+        guard case .name(let name) = need.reach, !need.isConcealed,
+            permissions?.deniesEquivalent(of: name, need.right, need.kind) == true
+        else { return }
+        throw .denied(user: who.user, need.right, need.kind, name: name)
+    }
+
+    /// Whether the caller may read the past of a resource. The owner of a lease is forgotten with it, so that
+    /// takes a permission that does not depend on the owner.
+    package func allowsHistory(_ need: Need) -> Bool {
+        guard need.kind == .leases, case .name(let id) = need.reach else { return allows(need) }
+        return permissions?.sharesLease(String(decoding: id, as: UTF8.self), for: .read) ?? false
     }
 
     package func allows(_ need: Need) -> Bool {

@@ -69,10 +69,10 @@ extension NativeAPI {
             guard kind.hasNames, let name = capture(of: request, on: route.entry) else {
                 return [Need(right, kind)]
             }
-            // Messages to nodes may say so. Everything that a step sends is sent by whoever takes it.
-            let own = kind == .participants ? Need(right, kind, inbox(name)) : Need(right, kind, .name(name))
-            guard case .local(let local) = plan, case .step(let step) = local.view else { return [own] }
-            return [own] + step.messages.flatMap(\.names).map { Need(.write, kind, inbox(Array($0.utf8))) }
+            guard kind == .participants else { return [Need(right, kind, .name(name))] }
+            // A step sends messages too, and `*` in the path stands for all nodes.
+            let own = Need(right, kind, inbox(name))
+            return [own] + plan.recipients.map { Need(.write, kind, $0) }.filter { $0 != own }
         case .right(let right, let kind, .task):
             let name = capture(of: request, on: route.entry).map { String(decoding: $0, as: UTF8.self) } ?? ""
             let need = TaskID(name).flatMap(kindOf).map { Need(right, kind, $0).concealed }
@@ -100,6 +100,7 @@ extension Plan {
             case .message(let plan): [plan]
             case .messages(let plans, _): plans
             case .write(let plan): plan.message.map { [$0] } ?? []
+            case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
             default: []
             }
         // What can't be read is refused for that.

@@ -10,9 +10,16 @@ extension NodeLoop {
     /// The user that sent the request in flight on a connection; nil while authentication is off.
     func user(on connection: ConnectionID) -> String? { callers.known(on: connection)?.who.user }
 
+    /// The caller with its current permissions; nil while authentication is off. An anonymous request from
+    /// before it was enabled has no permissions.
+    func reader(on connection: ConnectionID) -> Judge? {
+        guard node.replica.keyspace.access.isEnabled else { return nil }
+        return judge(callers.known(on: connection)?.who ?? Principal(user: ""))
+    }
+
     /// Whether the caller has a permission now. Every caller has while authentication is off.
     func allows(_ need: Need, on connection: ConnectionID) -> Bool {
-        callers.known(on: connection).map { judge($0.who).allows(need) } ?? true
+        reader(on: connection)?.allows(need) ?? true
     }
 
     /// A message's delivery record, if the caller sent the message or may read all of its recipients.

@@ -38,8 +38,7 @@ extension NodeLoop {
     }
 
     func follow(_ plan: TransitionPlan, on connection: ConnectionID) {
-        let reader = callers.known(on: connection)?.who
-        let readable = ReadableTransitions(trail) { [unowned self] in reader.map(judge) }
+        let readable = ReadableTransitions(trail) { [unowned self] in reader(on: connection) }
         let source = LogSource(
             readable, plan.query, after: trail.place(after: plan.query.after), plan.format, api)
         begin(

@@ -7,7 +7,7 @@ final class ReadableTransitions: FollowedLog {
     static let topic = StreamTopic.transitions
 
     private let trail: TransitionTrail
-    /// Returns nil for an anonymous caller, which sees everything while authentication is off.
+    /// Returns nil while authentication is off.
     private let judge: () -> Judge?
 
     init(_ trail: TransitionTrail, judge: @escaping () -> Judge?) {

@@ -115,7 +115,7 @@ final class TransitionTrail {
             for index in ring.count(upTo: place)..<ring.records.count where taken <= most {
                 let record = ring[index]
                 guard query.subject == nil || query.subject == record.subject else { continue }
-                guard reader?.allows(record.need) ?? true else { continue }
+                guard reader?.allowsHistory(record.need) ?? true else { continue }
                 found.append(record)
                 taken += 1
             }

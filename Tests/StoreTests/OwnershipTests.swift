@@ -1,0 +1,249 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+private func grant(_ rights: Right..., to resource: String, deny: Bool = false) -> Grant {
+    Grant(Rights(rights), to: resource, isDenial: deny)!
+}
+
+private let deploy = SeatName(.lock, "deploy")
+
+private func put(_ key: String, under lease: LeaseChoice) -> Store.Operation {
+    .leasedPut(key: Array(key.utf8), value: [1], guard: nil, returnPrevious: false, lease: lease)
+}
+
+private func renew(_ id: String) -> Store.Operation { .coordinate(.lease(.renew(id: id, timeToLive: nil))) }
+private func revoke(_ id: String) -> Store.Operation { .coordinate(.lease(.revoke(id: id))) }
+private func acquire(_ request: SeatRequest) -> Store.Operation { .coordinate(.seat(.acquire(request))) }
+
+extension GuardedStore {
+    fileprivate init(level: FormatLevel) {
+        self.init()
+        agree(on: level)
+    }
+
+    fileprivate mutating func agree(on level: FormatLevel) { _ = apply(.coordinate(.agree(level))) }
+
+    fileprivate mutating func grantLease(_ id: String? = nil, by user: String) throws -> String {
+        let terms = LeaseTerms(id: id, timeToLive: 60_000, name: "secret")
+        var granted: String?
+        if case .coordinated(.lease(.granted(let lease))) = apply(
+            .coordinate(.lease(.grant(terms))), by: user)
+        {
+            granted = lease.id
+        }
+        return try #require(granted)
+    }
+
+    fileprivate mutating func makeToken(
+        _ id: String, for user: String, by who: String, _ say: (inout NewToken) -> Void = { _ in }
+    ) -> Outcome {
+        let token = Self.token(id, say)
+        return apply(.act(MakeToken { ($0.user, $0.token) = (user, token) }), by: who)
+    }
+
+    fileprivate func seen(by who: String) -> Keyspace { keyspace.seen(by: Principal(who)) }
+}
+
+@Suite struct `Lease owners` {
+    @Test(arguments: ["leases", "leases:l-*"])
+    func `keep out a user that knows the id`(_ resource: String) throws {
+        var store = GuardedStore(level: .owners)
+        let grants =
+            [resource, "locks", "barriers"].map { grant(.acquire, to: $0) } + [grant(.write, to: "kv")]
+        store.add("ann", grants)
+        store.add("bob", grants)
+        let id = try store.grantLease(by: "ann")
+        let arrive = ArriveAtBarrier {
+            ($0.barrier, $0.arrival.member, $0.arrival.parties, $0.arrival.lease) = ("b", "m", 1, id)
+        }
+        let uses: [Store.Operation] = [
+            renew(id), put("k", under: .existing(id)), acquire(SeatRequest(deploy, lease: id)), .act(arrive),
+            .transaction(
+                Transaction(conditions: [.leaseExists(id, isWanted: true)], then: [], otherwise: [])),
+            revoke(id),
+        ]
+        #expect(store.seen(by: "bob").readerDenial(ofLease: id) != nil)
+        #expect(store.seen(by: "bob").readableLeases(after: nil, limit: 9).leases.isEmpty)
+        #expect(store.seen(by: "ann").readableLeases(after: nil, limit: 9).leases.map(\.id) == [id])
+        store.keyspace = try store.keyspace.restored()
+        for use in uses {
+            #expect(store.apply(use, by: "bob").isDenied, "\(use)")
+            #expect(store.apply(use, by: "ann").denial == nil, "\(use)")
+        }
+        #expect(store.keyspace.coordination.count(RowKey(.leaseOwner)) == 0)
+    }
+
+    @Test func `include whoever may acquire a lock, unless leases are denied`() throws {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [grant(.acquire, to: "locks:deploy")])
+        let id = try store.grantLease(by: "ann")
+        for use in [acquire(SeatRequest(deploy, lease: id)), renew(id), revoke(id)] {
+            #expect(store.apply(use, by: "ann").denial == nil, "\(use)")
+        }
+        let named = Store.Operation.coordinate(.lease(.grant(LeaseTerms(id: "x", timeToLive: 9_000))))
+        #expect(store.apply(named, by: "ann").isDenied)
+        store.add("ann", [grant(.acquire, to: "locks:deploy"), grant(.acquire, to: "leases", deny: true)])
+        #expect(store.apply(.coordinate(.lease(.grant(LeaseTerms(timeToLive: 9_000)))), by: "ann").isDenied)
+    }
+
+    @Test func `pass from a waiter to the lease of its lock`() throws {
+        var store = GuardedStore(level: .owners)
+        for user in ["ann", "bob"] { store.add(user, [grant(.acquire, to: "locks:deploy")]) }
+        _ = store.apply(acquire(SeatRequest(deploy)), by: "ann")
+        _ = store.apply(acquire(SeatRequest(deploy, wait: 9_000)), by: "bob")
+        for (holder, other) in [("ann", "bob"), ("bob", "ann")] {
+            let id = try #require(store.keyspace.leases(limit: 1).first).id
+            #expect(store.apply(revoke(id), by: other).isDenied)
+            #expect(store.apply(revoke(id), by: holder).denial == nil)
+        }
+        let rows = store.keyspace.coordination
+        #expect(rows.count(RowKey(.leaseOwner)) + rows.count(RowKey(.waiterOwner)) == 0)
+    }
+
+    @Test func `share a lease through a grant that names it, but not what is under it`() throws {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [grant(.acquire, to: "leases"), grant(.acquire, to: "locks")])
+        store.add("bob", [grant(.acquire, to: "leases:team/*")])
+        store.add("eve", [grant(.acquire, to: "leases")])
+        let id = try store.grantLease("team/a", by: "ann")
+        _ = store.apply(acquire(SeatRequest(deploy, lease: id)), by: "ann")
+        #expect(store.apply(renew(id), by: "bob").denial == nil)
+        #expect(store.apply(renew(id), by: "eve").isDenied)
+        #expect(store.apply(revoke(id), by: "bob").denial == .denied(user: "bob", .write, .locks, name: []))
+        let (seen, lease) = (store.seen(by: "bob"), try #require(store.keyspace.lease(id)))
+        #expect(seen.readerDenial(ofLease: id) == nil && seen.fences(ofLease: id, limit: 9).isEmpty)
+        #expect(seen.redacted(lease).terms.name.isEmpty)
+        #expect(store.seen(by: "ann").redacted(lease).terms.name == "secret")
+        #expect(store.apply(revoke(id), by: "root").denial == nil)
+    }
+
+    @Test func `of a key's own lease are those that may write the key`() throws {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [grant(.write, to: "kv:a")])
+        store.add("bob", [grant(.write, to: "kv:b"), grant(.acquire, to: "leases:l-*")])
+        _ = store.apply(put("a", under: .own(milliseconds: 9_000)), by: "root")
+        let id = try #require(store.keyspace.leases(limit: 1).first).id
+        #expect(store.apply(renew(id), by: "bob").isDenied)
+        #expect(store.apply(renew(id), by: "ann").denial == nil)
+    }
+
+    @Test func `are not recorded below the level, and such a lease goes by its id`() throws {
+        var store = GuardedStore(level: .users)
+        store.add("ann", [grant(.acquire, to: "leases:l-*"), grant(.acquire, to: "locks")])
+        store.add("bob", [grant(.acquire, to: "leases:l-*")])
+        let (first, second) = (try store.grantLease(by: "ann"), try store.grantLease(by: "ann"))
+        #expect(store.keyspace.coordination.count(RowKey(.leaseOwner)) == 0)
+        _ = store.apply(acquire(SeatRequest(deploy, lease: first)), by: "ann")
+        #expect(store.apply(revoke(first), by: "bob").denial == nil)
+        _ = store.apply(acquire(SeatRequest(deploy, lease: second)), by: "ann")
+        store.agree(on: .owners)
+        #expect(store.apply(renew(second), by: "bob").denial == nil)
+        #expect(store.apply(revoke(second), by: "bob").isDenied)
+        #expect(store.apply(revoke(second), by: "ann").denial == nil)
+    }
+}
+
+@Suite struct `Derived tokens` {
+    @Test func `keep the denials of their user, for writes from the level on`() {
+        var store = GuardedStore(level: .users)
+        store.add("limits", [grant(.read, .write, to: "kv:secret", deny: true)])
+        store.add("ann", [grant(.read, .write, to: "kv")])
+        _ = store.apply(.act(PutUser { ($0.user, $0.roles) = ("ann", ["ann", "limits"]) }), by: "root")
+        _ = store.makeToken("t1", for: "ann", by: "ann") { $0.roles = ["ann"] }
+        let write = Store.Operation.increment(key: Array("secret".utf8), by: 1)
+        #expect(!store.seen(by: "ann:t1").shows("secret".utf8))
+        #expect(store.apply(write, by: "ann:t1").denial == nil)
+        store.agree(on: .owners)
+        #expect(store.apply(write, by: "ann:t1").isDenied)
+    }
+
+    @Test(arguments: [false, true]) func `end with their login`(byPassword: Bool) throws {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [])
+        _ = store.makeToken("login", for: "ann", by: "ann") { ($0.isLogin, $0.timeToLive) = (true, 9_000) }
+        _ = store.makeToken("child", for: "ann", by: "ann:login") { $0.timeToLive = 8_000 }
+        _ = store.makeToken("grandchild", for: "ann", by: "ann:child") { $0.timeToLive = 7_000 }
+        _ = store.makeToken("other", for: "ann", by: "ann")
+        #expect(store.keyspace.access.tokens.count == 5)
+        store.keyspace = try store.keyspace.restored()
+        let end: Store.Operation =
+            byPassword
+            ? .act(PutUser { ($0.user, $0.password) = ("ann", Sealed([2])) })
+            : .act(EndToken { $0.id = "login" })
+        _ = store.apply(end, by: "ann")
+        #expect(store.keyspace.access.tokens.keys.sorted() == ["other", "t0"])
+        #expect(store.keyspace.coordination.count(RowKey(.tokenParent)) == 0)
+    }
+
+    @Test func `of an administrator inherit the limits of their creator, unless they are for another user`() {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [])
+        _ = store.makeToken("t1", for: "root", by: "root") {
+            ($0.timeToLive, $0.scope) = (9_000, grant(.admin, to: "auth"))
+        }
+        _ = store.makeToken("own", for: "root", by: "root:t1")
+        _ = store.makeToken("issued", for: "ann", by: "root:t1")
+        let tokens = store.keyspace.access.tokens
+        #expect(tokens["own"]?.end == tokens["t1"]?.end && tokens["own"]?.scope?.kind == .auth)
+        #expect(
+            store.makeToken("t2", for: "root", by: "root:t1") { $0.scope = grant(.read, to: "kv") }.isDenied)
+        _ = store.apply(.act(EndToken { $0.id = "t1" }), by: "root")
+        #expect(store.keyspace.access.tokens.keys.sorted() == ["issued", "t0"])
+    }
+
+    @Test func `outlive a token without an expiry, so that it can be replaced`() {
+        var store = GuardedStore(level: .owners)
+        _ = store.makeToken("t1", for: "root", by: "root:t0")
+        #expect(store.apply(.act(EndToken { $0.id = "t0" }), by: "root:t1").denial == nil)
+        #expect(store.keyspace.access.tokens.keys.sorted() == ["t1"])
+    }
+}
+
+@Suite struct `Ids of other users` {
+    private func add(_ kind: String, after: [TaskID] = []) -> Store.Operation {
+        var task = NewTask(kind: kind, payload: [])
+        (task.dedupe, task.after) = ("order-17", after)
+        return .coordinate(.task(.add(task)))
+    }
+
+    @Test(arguments: [(FormatLevel.users, 1), (.owners, 2)])
+    func `do not deduplicate a task of another kind`(_ level: FormatLevel, _ count: Int) {
+        var store = GuardedStore(level: level)
+        for kind in ["a", "b", "a", "b"] { _ = store.apply(add(kind), by: "root") }
+        #expect(store.keyspace.tasks(limit: 9).tasks.count == count)
+    }
+
+    @Test func `give no access to a task, and no denial names its kind`() throws {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [grant(.write, .acquire, to: "tasks:own")])
+        _ = store.apply(add("secret"), by: "root")
+        let id = try #require(store.keyspace.tasks(limit: 1).tasks.first).id
+        #expect(store.seen(by: "ann").task(id) == nil)
+        #expect(
+            store.apply(add("own", after: [id]), by: "ann").denial
+                == .denied(user: "ann", .read, .tasks, name: []))
+        let cancel = Store.Operation.coordinate(.task(.cancel(id)))
+        #expect(store.apply(cancel, by: "ann").denial == .denied(user: "ann", .write, .tasks, name: []))
+    }
+
+    @Test func `stay denied under an equivalent spelling`() {
+        var store = GuardedStore(level: .owners)
+        store.add("ann", [grant(.watch, to: "events"), grant(.read, to: "events:Keys", deny: true)])
+        let ann = store.keyspace.judge(Principal("ann"))
+        #expect(ann.refusal(of: [Need(.watch, .events, "\u{212a}eys")]) != nil)
+        #expect(ann.refusal(of: [Need(.watch, .events, "keys")]) == nil)
+    }
+
+    @Test func `give no access to a request`() {
+        var store = GuardedStore(level: .owners)
+        for user in ["ann", "bob"] { store.add(user, []) }
+        let ann = KnownPrincipal(Principal("ann"), in: store.keyspace.access, at: WallTime(milliseconds: 0))
+        let request = RequestName.id(RequestID(high: 7, low: 7).sent(by: ann))
+        #expect(store.seen(by: "bob").readerDenial(ofRequest: request) != nil)
+        #expect(store.seen(by: "ann").readerDenial(ofRequest: request) == nil)
+        #expect(store.apply(.coordinate(.cancel(request)), by: "bob").isDenied)
+        #expect(store.apply(.coordinate(.cancel(request)), by: "ann").denial == nil)
+    }
+}
