@@ -1,8 +1,8 @@
 # Three encrypted nodes that let only users in, on one machine, beside those of compose.yaml if they run:
 #   docker compose -f docker/secure.yaml up -d
 #   show() { docker compose -f docker/secure.yaml run --rm -T users "cat /authority/$1"; }
-#   show ca.crt >ca.crt && export PARLEY_TOKEN=$(show root.token)
-#   curl --cacert ca.crt -H "Authorization: Bearer $PARLEY_TOKEN" https://127.0.0.1:7081/leader
+#   show ca.crt >ca.crt && export PARLEY_AUTH_TOKEN=$(show root.token)
+#   curl --cacert ca.crt -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" https://127.0.0.1:7081/leader
 # and 7082, 7083; with --cacert alone nobody gets in. Each `up` renews the nodes' certificates, which are good for 825 days.
 x-image: &image
   image: parley:dev

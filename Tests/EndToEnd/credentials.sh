@@ -8,6 +8,7 @@
 NODES=1
 PATH=$(dirname "$PARLEY_BIN"):$PATH
 cd "$WORK"
+# shellcheck disable=SC2119 # no flags
 start_secured
 enable_authentication
 export PARLEY_ENDPOINTS
@@ -15,7 +16,8 @@ PARLEY_ENDPOINTS=$(url 1)
 admin role set all --allow 'write,watch,acquire=*' >/dev/null
 for user in alice bob slow; do
     admin user set "$user" --role all >/dev/null
-    admin token make --user "$user" >"$user"
+    token=$(admin token make --user "$user")
+    echo "$token" >"$user"
 done
 alice=$(<alice) bob=$(<bob)
 export bob
