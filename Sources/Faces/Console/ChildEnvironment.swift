@@ -16,7 +16,7 @@ package struct ChildEnvironment {
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }
-        // Scripts read a credential in PARLEY_TOKEN themselves, so it stays unless a fencing token displaces it.
+        // Scripts read a credential in PARLEY_TOKEN themselves, so only a fencing token displaces it.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
             pass(credentialOf: endpoints[0], parent)
         }
