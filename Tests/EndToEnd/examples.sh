@@ -38,7 +38,12 @@ permit() {
         'POST /txn'*) grants+=(read,write=kv) ;;
         [PD]*' /kv'*) grants+=(read=kv) ;;
         'PUT /schedules/'*) grants+=(write=tasks) ;;
+        *' /requests/'*) grants+=(read,write=requests) ;;
+        'POST /participants/'*/step) grants+=(write=participants) ;;
     esac
+    local request="$target ${headers[*]} ${body:-}"
+    [[ ! $request =~ [?\&\"]lease[=\"] ]] || grants+=(acquire=leases)
+    [[ ! $request =~ [Ff]ence|\"lock\" ]] || grants+=(read=locks read=elections)
     [ "x${grants[*]}" != "$granted" ] || return 0
     granted=x${grants[*]}
     grant reader "${grants[@]}"

@@ -27,9 +27,16 @@ curl() {
     if [ "$code" = 28 ] && [ ! -s headers ]; then command curl -sS -m 2 -D headers "${arguments[@]}" || true; fi
     awk '/^HTTP/ { status = $2 } END { print status ? status : "000" }' headers >>statuses
 }
+is_healthy() {
+    local i
+    for i in $NODES; do [ "$(command curl -s -m 5 "$(url "$i")/cluster" | jq -r .health)" = ok ] || return 1; done
+}
 parley() {
     local code=0
-    [ "$1" != drill ] || set -- "$@" --for 1s
+    if [ "$1" = drill ]; then
+        within 20 is_healthy # after the faults before it
+        set -- "$@" --for 1s
+    fi
     "$PARLEY_BIN" "$@" || code=$?
     # The doctor's exit code reports its findings.
     if [ "$code" = 0 ] || [ "$1" = doctor ]; then echo 200; else echo "exit-$code"; fi >>statuses
@@ -76,7 +83,8 @@ remember_ids() {
 }
 
 # The examples of a topic are no story, so a request may find a resource missing or in another state. Nothing else may fail.
-is_served() {
+is_served() { # is_served COMMAND
+    [[ $1 != *'/leader?here'* || $(<statuses) != 503 ]] || return 0 # a follower's response
     ! grep -qvxE '20.|304|404|409|412' statuses && ! grep -qaE 'no_such_route|permission_denied|unauthenticated' output
 }
 run_topic() { # run_topic PATH
@@ -94,7 +102,7 @@ run_topic() { # run_topic PATH
         : >statuses
         eval "$command" >output 2>&1 </dev/null || echo "exit-$?" >>statuses
         [ -z "${SHOW:-}" ] || echo "$(xargs <statuses) $command"
-        if is_served; then count=$((count + 1)); else bad "$1: $command: $(xargs <statuses): $(head -c 300 output)"; fi
+        if is_served "$command"; then count=$((count + 1)); else bad "$1: $command: $(xargs <statuses): $(head -c 300 output)"; fi
         remember_ids "$command"
     done < <(commands <<<"$text")
     [ "$count" = 0 ] || ok "$1: $count examples"

@@ -19,18 +19,21 @@ enable_authentication() {
     within 10 admin auth bootstrap
     admin auth enable >/dev/null
 }
+as_root() { command curl -q -fsS -m 10 --retry 3 --cacert "$PARLEY_CA" --oauth2-bearer "$(<"$WORK/root.token")" "$@" >/dev/null; }
 grant() { # grant USER GRANT...: the user has exactly these permissions, on every node
-    local grant flags=() i
-    for grant in "${@:2}"; do flags+=(--allow "$grant"); done
-    admin role set "$1" "${flags[@]}" >/dev/null
+    local grant actions list='' i urls=()
+    for grant in "${@:2}"; do
+        actions=${grant%%=*}
+        list+=",{\"resource\":\"${grant#*=}\",\"actions\":[\"${actions//,/\",\"}\"]}"
+    done
+    as_root -X PUT "$(url 1)/auth/roles/$1" --json "{\"grants\":[${list#,}]}"
     if [ ! -e "$WORK/$1.token" ]; then
         admin user set "$1" --role "$1" >/dev/null
         admin token make --user "$1" >"$WORK/$1.token"
     fi
     # A linearizable read returns once the node has applied the change.
-    for i in $NODES; do
-        command curl -q -fsS -m 10 --retry 3 --cacert "$PARLEY_CA" --oauth2-bearer "$(<"$WORK/root.token")" -o /dev/null "$(url "$i")/kv?count"
-    done
+    for i in $NODES; do urls+=("$(url "$i")/kv?count"); done
+    as_root "${urls[@]}"
 }
 act_as() { # act_as USER: for parley and for curl
     export PARLEY_AUTH_TOKEN
