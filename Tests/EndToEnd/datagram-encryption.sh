@@ -36,7 +36,7 @@ begin
 sends plain 2
 within 10 grep -q "level 3" "$WORK/n1.log"
 token=$("$PARLEY_BIN" auth bootstrap --endpoints "$(url 1)")
-PARLEY_TOKEN=$token "$PARLEY_BIN" auth enable --endpoints "$(url 1)" >/dev/null
+PARLEY_AUTH_TOKEN=$token "$PARLEY_BIN" auth enable --endpoints "$(url 1)" >/dev/null
 echo "header = \"Authorization: Bearer $token\"" >>"$WORK/.curlrc"
 for i in $NODES; do within 10 requires_secret "$i"; done
 sends authentication 0

@@ -3,14 +3,14 @@
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 root() { curl -s -m 15 -H "Authorization: Bearer $token" "$@"; }
-parley() { PARLEY_TOKEN=$token "$PARLEY_BIN" "$@" --endpoints "$(endpoints)"; }
+parley() { PARLEY_AUTH_TOKEN=$token "$PARLEY_BIN" "$@" --endpoints "$(endpoints)"; }
 serves() { [ "$(root "$(url "$1")/kv/secret")" = private-value ] && [ "$(status "$(url "$1")/readyz")" = 200 ]; }
 is_closed() { [ "$(status "$(url "$1")/peer/cluster")" = 403 ]; }
 secret_of() { head -1 "$WORK/n$1/peer-secret" 2>/dev/null; }
 shares_secret() { [ -n "$(secret_of "$1")" ] && [ "$(secret_of "$1")" = "$(secret_of "$2")" ]; }
 is_at_level_3() { grep -q "level 3" "$WORK/n$1.log"; }
 join() { # join NODE PORT-OF-NODE [TOKEN]
-    env ${3:+"PARLEY_TOKEN=$3"} "$PARLEY_BIN" serve --name "n$1" --listen "127.0.0.1:$((PORT + $2 - 1))" --data-dir "$WORK/n$1" \
+    env ${3:+"PARLEY_AUTH_TOKEN=$3"} "$PARLEY_BIN" serve --name "n$1" --listen "127.0.0.1:$((PORT + $2 - 1))" --data-dir "$WORK/n$1" \
         --join "$(url 1),$(url 2)" </dev/null >>"$WORK/n$1.log" 2>&1 &
     PID[$1]=$!
 }

@@ -26,7 +26,7 @@ struct PeerProbe: ~Copyable {
         client = HTTPClient(files: files)
         secrets = SecretClient(keyring, name: configuration.name, files: files)
         (self.keyring, self.seeds, self.process) = (keyring, Set(seeds.map(\.url)), process)
-        authorization = configuration.joinAuthorization
+        authorization = configuration.joinAuthorization()
     }
 
     /// Asks a node for its view, and to write a checkpoint if it has none that reaches `checkpoint`.

@@ -18,8 +18,8 @@ public struct NodeConfiguration: Sendable {
     public var members: [(name: String, url: String)]
     /// Nodes of a running cluster, which a node with an empty data directory joins.
     public var joinURLs: [String] = []
-    /// The `Authorization` header with which it asks them, if it has a token.
-    public var joinAuthorization: String?
+    /// Reads the `Authorization` header with which it asks them, if it has a token.
+    public var joinAuthorization: @Sendable () -> String? = { nil }
     /// The member whose place it takes when it joins.
     public var replaces: String?
     /// Whether this node's URL among them is a guess, since it listens at every address.
