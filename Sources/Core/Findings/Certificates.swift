@@ -24,7 +24,7 @@ package struct CertificateFigures: Judged {
         // CRLs are often issued for a week.
         guard left < .seconds((kind == .crl ? 3 : 14) * 86_400) else { return [] }
         let hasExpired = left <= .zero
-        let name = kind == .certificate ? "of" : "\(subject) on"
+        let name = kind == .certificate || subject.isEmpty ? "of" : "\(subject) on"
         let time = hasExpired ? "expired \(words(witness.since(end))) ago" : "expires in \(words(left))"
         let effect =
             switch kind {

@@ -1,9 +1,10 @@
-// Owners of OpenSSL's objects. None is changed after it has been shared, so threads may use them together.
+// Owners of OpenSSL's objects.
 
 import COpenSSL
 import Glibc
 import Primitives
 
+/// An X.509 certificate. It is never changed once shared, so threads may read it together.
 final class Certificate: @unchecked Sendable, Hashable {
     let pointer: OpaquePointer
 
@@ -88,6 +89,7 @@ final class Certificate: @unchecked Sendable, Hashable {
     }
 }
 
+/// A private key. It is never changed, so threads may use it together.
 final class PrivateKey: @unchecked Sendable {
     let pointer: OpaquePointer
 
@@ -101,7 +103,7 @@ final class PrivateKey: @unchecked Sendable {
     }
 }
 
-/// A certificate revocation list (CRL).
+/// A certificate revocation list (CRL). OpenSSL locks it while sorting it, so threads may share it.
 final class RevocationList: @unchecked Sendable, Equatable {
     let pointer: OpaquePointer
 
