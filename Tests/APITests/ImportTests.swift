@@ -202,7 +202,7 @@ extension ImportPlan {
         let lines = plan.response(after: [first, .failed(.outcomeUnknown)], fixture.context).lines
         #expect(lines.dropLast().map { $0["line"]?.integer } == (1...2000).map { $0 })
         #expect(lines[256]["error"]?.string == "no_leader" && lines[1999]["error"]?.string == "no_leader")
-        #expect(lines.last?["failed"]?.integer == 2000 - 128)
+        #expect(lines.last?["failed"]?.integer == 1872)
     }
 
     @Test func `are parsed in steps, and reported in the order of the lines`() throws {
