@@ -12,6 +12,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     private static let foreign: [[String: String]] = [
         ["Origin": "https://other.example"], ["Sec-Fetch-Site": "cross-site"],
         ["Sec-Fetch-Site": "same-site"],
+        ["Sec-Fetch-Site": "cross-site", "Referer": "http://n2.example:7070/"],
         browser, browser.merging(["Referer": "http://other.example/n2.example:7070"]) { $1 },
     ]
 

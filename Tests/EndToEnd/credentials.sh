@@ -56,7 +56,8 @@ with_flags worker --kinds who --once
 same "a worker does" bob "$(parley task wait "$task")"
 job=$(parley job create --from 0 --to 1 --size 1 --combine concat | jq -r .id)
 same "a job does" bob "$(with_flags job run "$job" | jq -r .result)"
-same "a token from a pipe is passed on" bob "$(parley lock a --token-file <(echo "$bob") -- who-am-i)"
+same "a token from a pipe is passed on" bob "$(PARLEY_TOKEN='' parley lock a --token-file <(echo "$bob") -- who-am-i)"
+same "an exported credential stays the child's" alice "$(parley lock a --token-file bob -- who-am-i)"
 unset PARLEY_TOKEN
 
 # Rotation: the old token is revoked, and the new one arrives a moment later

@@ -43,7 +43,7 @@ end KILL 3
 # Authentication is enabled while requests are open, and while node 3 is down.
 root=$(get -X POST "$a/auth/bootstrap" | jq -r .token)
 R=(-H "Authorization: Bearer $root")
-get -o /dev/null "${R[@]}" -X PUT "$a/auth/roles/app" --json '{"grants":[{"resource":"kv:app/*","actions":["watch"]},{"resource":"kv:big/*","actions":["read"]}]}'
+get -o /dev/null "${R[@]}" -X PUT "$a/auth/roles/app" --json '{"grants":[{"resource":"kv:app/*","actions":["watch"]},{"resource":"kv:big/*","actions":["read"]},{"resource":"tasks","actions":["watch"]}]}'
 get -o /dev/null "${R[@]}" -X PUT "$a/auth/users/zoe" --json '{"roles":["app"]}'
 token=$(get "${R[@]}" "$a/auth/tokens" --json '{"user":"zoe"}')
 Z=(-H "Authorization: Bearer $(jq -r .token <<<"$token")")
@@ -61,6 +61,7 @@ open_request watch "$a/watch?prefix=secret/&snapshot"
 open_request hold -X POST "$a/locks/anonymous/acquire?hold&ttl=60s"
 open_request wide-watch "${Z[@]}" "$a/watch?prefix=&snapshot"
 open_request own-watch "${Z[@]}" "$a/watch?prefix=app/&snapshot"
+open_request own-tasks "${Z[@]}" "$a/tasks/watch"
 open_request own-hold "${R[@]}" -X POST "$a/locks/own/acquire?hold&ttl=60s"
 begun() { has watch hunter2 && has hold token && has own-hold token && has own-watch snapshot_end && has wide-watch snapshot_end; }
 within 10 begun
@@ -73,6 +74,8 @@ check "a watch of more than its token may see ends" ends_with wide-watch permiss
 check "none has seen the next write" eval "lacks poll hunter3 && lacks watch hunter3 && lacks wide-watch hunter3"
 get -o /dev/null "${R[@]}" -X PUT "$a/kv/app/x" -d visible
 check "a watch with a sufficient token continues" within 5 has own-watch visible
+get -o /dev/null "${R[@]}" "$a/tasks" --json '{"kind":"later-task"}'
+check "and such a stream of tasks" within 5 has own-tasks later-task
 same "and so does such a hold" true "$(get "${R[@]}" "$a/locks/own" | jq .held)"
 
 # Asks node 3 anonymously while it starts and cannot reach the others.

@@ -29,7 +29,10 @@ said=$(PARLEY_ALLOW_INSECURE=maybe PARLEY_DATADIR=d parley serve --name n2 --lis
 check "a bad boolean is a usage error that names the variable" grep -q 'PARLEY_ALLOW_INSECURE.*true or false.* exit 2' <<<"$said"
 check "warnings are also shown if the node does not start" grep -q 'did you mean PARLEY_DATA_DIR' <<<"$said"
 check "a client warns, too" grep -q 'did you mean PARLEY_ENDPOINTS' <<<"$(PARLEY_ENDPOINT=x parley put secret hunter2 2>&1)"
-same "repeated endpoints are all used" hunter2 "$(parley get secret --endpoints "$(url 1)" --endpoints "$(url 2)" 2>&1)"
+same "of repeated endpoints the last are used, with a warning" \
+    "parley: warning: --endpoints is given 2 times; only the last value is used hunter2" \
+    "$(parley get secret --endpoints "$(url 2)" --endpoints "$(url 1)" 2>&1 | xargs)"
+check "a variable behind a byte order mark is reported" grep -q 'did you mean PARLEY_CA' <<<"$(env $'\xef\xbb\xbfPARLEY_CA=x' parley get secret 2>&1)"
 same "the API accepts 1h30m" 5400000 "$(get -X POST "$(url 1)/leases?ttl=1h30m" | jq .ttl_ms)"
 
 # The audit log under logrotate.

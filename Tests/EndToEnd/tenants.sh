@@ -46,6 +46,33 @@ admin role set deployer --allow read=kv >/dev/null
 check "it ends with the permission" within 5 grep -q permission_denied "$WORK/held"
 wait "$holder"
 
+# A shared lease: holding it gives no way around the permissions for what is under it.
+bob=$(user bob --allow 'acquire=leases:team/*' --allow acquire=locks:shared --allow 'write=kv:bob/*')
+amy=$(user amy --allow 'acquire=leases:team/*' --allow acquire=leases)
+as "$bob" '/leases?ttl=60s&id=team/x' -X POST >/dev/null
+as "$amy" '/leases/team%2Fx/hold?on_disconnect=revoke' -N >"$WORK/shared" &
+holder=$!
+within 5 grep -qs renewed_at "$WORK/shared"
+as "$bob" '/locks/shared/acquire?lease=team/x' -X POST >/dev/null
+same "a hold that would revoke another user's lock is refused" 403 "$(status_as "$amy" '/leases/team%2Fx/hold?on_disconnect=revoke')"
+admin role set amy --allow acquire=leases >/dev/null
+check "a hold ends when the lease is no longer shared" within 5 grep -q permission_denied "$WORK/shared"
+wait "$holder"
+
+eve=$(user eve --allow acquire=locks:shared)
+as "$eve" '/locks/shared/acquire?ttl=1h&wait=15s' -X POST -H 'Idempotency-Key: k' >/dev/null &
+waiter=$!
+has_waiter() { [ "$(as "$root" /locks/shared | jq '.waiters | length')" = 1 ]; }
+within 5 has_waiter
+same "and does not revoke what was attached meanwhile" true "$(as "$root" /locks/shared | jq .held)"
+admin user remove eve >/dev/null
+wait "$waiter"
+as "$bob" /leases/team%2Fx -X DELETE >/dev/null
+same "a removed user does not get the lock that it waited for" false "$(as "$root" /locks/shared | jq .held)"
+
+id=$(as "$bob" /kv -H 'Content-Type: application/x-ndjson' -d '{"key":"bob/a","value":"1"}' -o /dev/null -w '%header{parley-request-id}')
+check "a user may look up its own import" test "$(status_as "$bob" "/requests/$id")" != 403
+
 # A token ends with the login that it comes from.
 as "$root" /auth/users/zoe -X PUT --json '{"password":"correct horse"}' >/dev/null
 derive() {

@@ -60,7 +60,10 @@ private func child(
         #expect(endpoint.token == "first")
         try PrivateFile.write("second\n", to: file)
         #expect(endpoint.token == "second")
-        let variables = try child(of: ["PARLEY_AUTH_TOKEN": "shadowed"], fencingToken: 1, tokenFile: file)
+        let exported = ["PARLEY_AUTH_TOKEN": "own", "PARLEY_ENDPOINTS": "c:3"]
+        let kept = try child(of: exported, fencingToken: 1, tokenFile: file)
+        #expect(try token(kept) == "own" && kept["PARLEY_ENDPOINTS"] == "c:3")
+        let variables = try child(of: [:], fencingToken: 1, tokenFile: file)
         #expect(variables["PARLEY_TOKEN_FILE"] == file && variables["PARLEY_AUTH_TOKEN"] == nil)
         #expect(try child(of: ["PARLEY_TOKEN": "own"], tokenFile: file)["PARLEY_TOKEN"] == "own")
         unlink(file)

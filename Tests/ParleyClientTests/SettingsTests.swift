@@ -119,25 +119,17 @@ private func environment(_ variables: [String: String]) -> Environment {
 }
 
 @Suite struct RepeatedOptionTests {
-    private func resolve(_ line: String) -> RepeatedOptions {
-        RepeatedOptions(line.split(separator: " ").map(String.init)) { options }
-    }
-
-    @Test func `lists are joined`() throws {
-        let resolved = resolve("--cluster n1=a:1 --join a:1 --cluster=n2=b:1,n3=c:1 --join b:1")
-        let command = try Serve.parse(resolved.arguments)
-        #expect(command.identity.cluster == "n1=a:1,n2=b:1,n3=c:1" && command.joining.join == "a:1,b:1")
-        #expect(resolved.warnings == [])
+    private func warnings(_ line: String) -> [String] {
+        RepeatedOptions.warnings(for: line.split(separator: " ").map(String.init)) { options }
     }
 
     @Test(arguments: [
-        "--cluster n1=a:1,n2=b:1 --cluster n1=c:1", "--join a:1,b:1 --join b:1", "--name a --name=b",
+        "--cluster n1=a:1,n2=b:1 --cluster n1=c:1", "--join a:1 --join b:1", "--name a --name=b",
         "--tls-client-ca a --tls-client-ca b",
     ])
     func `an override wins with a warning`(line: String) {
-        let resolved = resolve(line)
-        #expect(resolved.arguments.joined(separator: " ") == line)
-        #expect(resolved.warnings.map { $0.hasPrefix(resolved.arguments[0] + " is given 2 times") } == [true])
+        let name = String(line.prefix { $0 != " " })
+        #expect(warnings(line) == [name + " is given 2 times; only the last value is used"])
     }
 
     @Test(arguments: [
@@ -145,20 +137,20 @@ private func environment(_ variables: [String: String]) -> Environment {
         "--name a -- --name b",
     ])
     func `there is no warning if nothing is dropped`(line: String) {
-        let resolved = resolve(line)
-        #expect(resolved.arguments.joined(separator: " ") == line && resolved.warnings == [])
+        #expect(warnings(line) == [])
     }
 
     @Test func `a client command follows the same rules`() throws {
         let node = try FakeEndpoint(.answer(404, body: #"{"code":"key_not_found"}"#))
         defer { node.stop() }
         var errors = ""
-        let arguments = ["get", "k", "--endpoints", node.url, "--endpoints", try FakeEndpoint.nobody()]
+        let arguments = ["get", "k", "--endpoints", try FakeEndpoint.nobody(), "--endpoints", node.url]
         let code = Program.run(
             Parley.self, arguments + ["--timeout", "20s", "--timeout", "30s"], output: { _ in },
             errors: { errors += $0 })
         #expect(code == 3)
-        #expect(errors.hasPrefix("parley: warning: --timeout is given 2 times"))
+        #expect(errors.contains("parley: warning: --timeout is given 2 times"))
+        #expect(errors.contains("parley: warning: --endpoints is given 2 times"))
     }
 }
 

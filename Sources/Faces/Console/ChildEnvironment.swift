@@ -1,7 +1,7 @@
 package import ParleyClient
 
-/// The environment of a command that `parley` runs for the user. The command reaches the same cluster as the
-/// same user, whether flags or variables named them.
+/// The environment of a command that `parley` runs for the user. The command gets the endpoints and the
+/// credential from this process's flags, unless the environment names its own.
 package struct ChildEnvironment {
     /// The differences from this process's environment; nil removes a variable.
     package private(set) var changes: [String: String?] = [:]
@@ -12,13 +12,17 @@ package struct ChildEnvironment {
         parent: Environment = .process
     ) {
         for (name, value) in variables { set(name, value) }
-        set("PARLEY_ENDPOINTS", endpoints.map(\.url).joined(separator: ","))
+        if parent["PARLEY_ENDPOINTS"] == nil {
+            set("PARLEY_ENDPOINTS", endpoints.map(\.url).joined(separator: ","))
+        }
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }
         // Scripts read a credential in PARLEY_TOKEN themselves, so only a fencing token displaces it.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
-            pass(credentialOf: endpoints[0], parent)
+            // Without a credential in the environment, this leaves the endpoint's own.
+            let own = try? parent.authenticated([endpoints[0]], tokenFile: nil)
+            if let endpoint = own?.first { pass(credentialOf: endpoint, parent) }
         }
         if let fencingToken {
             set("PARLEY_FENCING_TOKEN", "\(fencingToken)")

@@ -11,8 +11,6 @@ package struct CommandOption {
     package let isFlag: Bool
     /// It is declared as an array, so the parser keeps every occurrence.
     let isRepeating: Bool
-    /// Its value is a comma-separated list, which its help shows as in `<url,…>`.
-    let isList: Bool
 
     /// The environment variable that stands for it in `parley serve`.
     package var variable: String { "PARLEY_" + name.uppercased().map { $0 == "-" ? "_" : $0 } }
@@ -25,67 +23,36 @@ package struct CommandOption {
             else { return nil }
             return CommandOption(
                 name: name, isFlag: argument["kind"]?.string == "flag",
-                isRepeating: argument["isRepeating"]?.bool == true,
-                isList: argument["valueName"]?.string?.hasSuffix(",…") == true)
+                isRepeating: argument["isRepeating"]?.bool == true)
         }
     }
 }
 
-/// A command line whose repeated options are resolved. The parser alone would silently keep the last value.
+/// Finds repeated options, of which the parser silently keeps the last value.
 ///
-/// Lists are joined. Otherwise the last value wins, with a warning: scripts override their defaults that way.
-package struct RepeatedOptions {
-    private struct Occurrence {
-        let name: String
-        let value: String
-        /// The index of the word that holds the value.
-        let index: Int
-    }
-
-    /// The command line to parse.
-    package private(set) var arguments: [String]
-    package private(set) var warnings: [String] = []
-
+/// That value still wins, since scripts override their defaults that way; lists are no exception.
+package enum RepeatedOptions {
     /// `options` is called only if a name occurs twice.
-    package init(_ arguments: [String], options: () -> [CommandOption]) {
-        self.arguments = arguments
-        let repeated = Dictionary(grouping: Self.occurrences(in: arguments), by: \.name).filter {
+    package static func warnings(for arguments: [String], options: () -> [CommandOption]) -> [String] {
+        let repeated = Dictionary(grouping: occurrences(in: arguments), by: \.name).filter {
             $0.value.count > 1
         }
-        guard !repeated.isEmpty else { return }
-        for option in options() where !option.isFlag && !option.isRepeating {
-            guard let given = repeated[option.name], let last = given.last,
-                given.contains(where: { $0.value != last.value })
-            else { continue }
-            let values = given.map(\.value)
-            if option.isList, Self.areDisjoint(values) {
-                let prefix = arguments[last.index].hasPrefix("--") ? "--\(option.name)=" : ""
-                self.arguments[last.index] = prefix + values.filter { !$0.isEmpty }.joined(separator: ",")
-            } else {
-                warnings.append(
-                    "--\(option.name) is given \(given.count) times"
-                        + (option.isList ? " with overlapping lists" : "") + "; only the last value is used")
-            }
+        guard !repeated.isEmpty else { return [] }
+        return options().filter { !$0.isFlag && !$0.isRepeating }.compactMap { option in
+            guard let given = repeated[option.name], Set(given.map(\.value)).count > 1 else { return nil }
+            return "--\(option.name) is given \(given.count) times; only the last value is used"
         }
     }
 
     /// The parser never takes a word that begins with two dashes as a value. Words after `--` are no options.
-    private static func occurrences(in arguments: [String]) -> [Occurrence] {
+    private static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
         let words = arguments.prefix { $0 != "--" }
         return words.indices.filter { words[$0].hasPrefix("--") }.compactMap { index in
             let word = words[index].unicodeScalars.dropFirst(2)
             if let equals = word.firstIndex(of: "=") {
-                return Occurrence(
-                    name: String(word[..<equals]), value: String(word[equals...].dropFirst()), index: index)
+                return (String(word[..<equals]), String(word[equals...].dropFirst()))
             }
-            guard index + 1 < words.count else { return nil }
-            return Occurrence(name: String(word), value: words[index + 1], index: index + 1)
+            return index + 1 < words.count ? (String(word), words[index + 1]) : nil
         }
-    }
-
-    /// A list that names an item of an earlier one again, such as `n1` of `n1=url`, is meant to replace it.
-    private static func areDisjoint(_ lists: [String]) -> Bool {
-        let names = lists.flatMap { list in Set(list.split(separator: ",").map { $0.prefix { $0 != "=" } }) }
-        return Set(names).count == names.count
     }
 }

@@ -24,7 +24,10 @@ package enum KnownVariables {
     /// are not shown. `nodeOptions` is called only if there are variables that no client knows.
     package static func warnings(for lines: [String], nodeOptions: () -> [CommandOption]) -> [String] {
         let candidates = lines.compactMap { line -> String? in
-            guard line.prefix(6).uppercased() == "PARLEY" else { return nil }
+            // An environment file saved on Windows has a byte order mark before its first name.
+            guard line.drop(while: { $0 == "\u{feff}" }).prefix(6).uppercased() == "PARLEY" else {
+                return nil
+            }
             let name = String(line.prefix { $0 != "=" })
             let isKnown = client.contains(name) || inherited.contains(name)
             return isKnown || isServiceLink(name, value: line.dropFirst(name.count + 1)) ? nil : name
@@ -32,7 +35,8 @@ package enum KnownVariables {
         guard !candidates.isEmpty else { return [] }
         let settings = nodeOptions().map(\.variable) + client
         return candidates.sorted().filter { !settings.contains($0) }.compactMap { name in
-            let normalized = String(name.uppercased().map { "-. ".contains($0) ? "_" : $0 })
+            let normalized = String(
+                name.drop { $0 == "\u{feff}" }.uppercased().map { "-. ".contains($0) ? "_" : $0 })
             guard normalized.hasPrefix(prefix) else { return nil }
             let meant = suggestion(for: normalized, among: settings)
             // `parley_dir` is more likely a variable of a script.

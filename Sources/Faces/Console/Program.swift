@@ -51,15 +51,16 @@ package enum Program {
     ) -> Int32 {
         do {
             var command = try root.parseAsRoot(arguments)
-            let repeated = RepeatedOptions(arguments) { CommandOption.all(of: type(of: command)) }
-            if repeated.arguments != arguments { command = try root.parseAsRoot(repeated.arguments) }
+            let repeated = RepeatedOptions.warnings(for: arguments) {
+                CommandOption.all(of: type(of: command))
+            }
             // What comes after -- is for another program.
             let own = arguments.prefix { $0 != "--" }
             if !(command is any TakesBytes), let word = own.first(where: { !$0.isText }) {
                 throw CommandFailure.usage("\"\(Terminal.printable(word.rawBytes))\" is not UTF-8")
             }
             // A hidden command is started by another one, which has warned already.
-            var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated.warnings : []
+            var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated : []
             func printWarnings() { for text in warnings { errors("parley: warning: \(text)\n") } }
             if let command = command as? any LogsWarnings {
                 defer { printWarnings() }

@@ -123,7 +123,7 @@ extension Keyspace {
 
     /// The permissions to revoke a lease or shorten it. Everything under it ends with it, whoever attached
     /// that.
-    func needsToEnd(lease id: String, by judge: Judge) -> [Need] {
+    package func needsToEnd(lease id: String, by judge: Judge) -> [Need] {
         var needs = needs(to: .acquire, lease: id, by: judge)
         // There may be very many: the first that is forbidden is enough.
         forEachKey(ofLease: id) { row in

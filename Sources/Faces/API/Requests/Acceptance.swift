@@ -49,7 +49,9 @@ struct HostRules: Sendable {
         if let referer = request.field("referer") {
             let parts = referer.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             let origin = referer[..<(parts.count > 2 ? parts[2].endIndex : referer.endIndex)]
-            return try check(origin: origin, of: request)
+            // After a redirect through another site the Referer may be this node's own.
+            if site == nil { return try check(origin: origin, of: request) }
+            if isListed(String(decoding: origin, as: UTF8.self)) { return }
         }
         guard corsOrigins.contains("*") else {
             throw Problem(.originDenied, "pages of other or unknown sites may not change anything here")

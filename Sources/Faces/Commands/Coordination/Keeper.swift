@@ -19,6 +19,8 @@ struct Keeper: ~Copyable {
     private let signals: SignalSource
     private var poller: Poller
     private var renewAt = Instant.zero
+    /// Why the last renewal failed, if it did.
+    private var lastFailure: String?
     private var outage = OutageReporter()
     /// Until when it is certain that it has not ended.
     private(set) var safeUntil = Instant.zero
@@ -62,17 +64,20 @@ struct Keeper: ~Copyable {
         guard isDue || asked >= renewAt else { return }
         // Whoever stood still for so long, as a suspended machine does, stops before it asks.
         guard asked < safeUntil else {
-            throw CommandFailure(.unavailable, "it was not renewed in time: this program stood still")
+            throw CommandFailure(
+                .unavailable, "it was not renewed in time: \(lastFailure ?? "this program stood still")")
         }
         do throws(ClientError) {
             try renew(&client)
             outage.succeeded()
+            lastFailure = nil
             renewed(at: asked)
         } catch {
             if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
             let now = Clock.now()
             guard !isDue, now < safeUntil else { throw CommandFailure(error) }
             outage.failed(error)
+            lastFailure = CommandFailure(error).message
             renewAt = min(now + .milliseconds(200), safeUntil)
         }
     }

@@ -107,6 +107,10 @@ extension Serve.Joining {
             if (200..<300).contains(answer.status) { return answer }
             if answer.field("idempotent-replayed") != nil { continue }
             let problem = Problem(answer)
+            if answer.status == 401 || problem.code == "permission_denied" {
+                log.error(
+                    "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
+            }
             // The nodes have just started, or are being brought up to date.
             guard problem.code == "unsafe_membership", waits < 60 else {
                 throw CommandFailure(.refused(problem))

@@ -40,7 +40,11 @@ extension NodeLoop {
             guard let name = certifiedName(of: connection),
                 node.replica.keyspace.access.users[name] != nil
             else {
-                return refuse(asking, Self.unknown("the request does not say who sends it"), on: connection)
+                let reason =
+                    server.visitor(of: connection).certificate == nil
+                    ? "the request does not say who sends it"
+                    : "the request has no token, and its client certificate is not that of a user"
+                return refuse(asking, Self.unknown(reason), on: connection)
             }
             underWay.note(Principal(user: name), on: connection)
             return admits(Principal(user: name), needs, asking, on: connection, isSure: isSure)

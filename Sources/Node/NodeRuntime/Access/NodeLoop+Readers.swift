@@ -33,12 +33,23 @@ extension NodeLoop {
         return isReadable ? record : nil
     }
 
-    /// A connection begins to keep a lease alive: from now on it depends on the permissions for that lease.
-    func requirePermissions(forLease id: String, on connection: ConnectionID) {
-        guard let caller = callers[connection], caller.needs == [Need(.acquire, .leases, .some)] else {
-            return
-        }
-        callers[connection]?.needs = node.replica.keyspace.needs(
-            to: .acquire, lease: id, by: judge(caller.who))
+    /// The caller of a lease route, which demands only the permission for some lease.
+    private func leaseCaller(on connection: ConnectionID) -> Caller? {
+        callers[connection].flatMap { $0.needs == [Need(.acquire, .leases, .some)] ? $0 : nil }
+    }
+
+    /// Why a connection may no longer keep its lease alive; nil if it may.
+    func denial(ofHoldOn connection: ConnectionID) -> AccessRefusal? {
+        guard let hold = holds[connection], let caller = leaseCaller(on: connection) else { return nil }
+        let judge = judge(caller.who)
+        return judge.refusal(of: node.replica.keyspace.needs(to: .acquire, lease: hold.lease, by: judge))
+    }
+
+    /// Why the node may not end a hold by this command for its client; nil if it may. It goes by the
+    /// permissions at the request's start, so that a lease is still revoked when its holder's token expires.
+    func denial(ofEnd command: CoordinationCommand, on connection: ConnectionID) -> AccessRefusal? {
+        guard case .lease(.revoke(let id)) = command, let judge = leaseCaller(on: connection)?.known.judge
+        else { return nil }
+        return judge.refusal(of: node.replica.keyspace.needsToEnd(lease: id, by: judge))
     }
 }

@@ -52,7 +52,9 @@ extension NodeLoop {
             return Problem(
                 .unauthenticated, "authentication was enabled: repeat the request with credentials")
         }
-        if let refusal = refusal(of: caller) { return NativeAPI.problem(refusal) }
+        if let refusal = refusal(of: caller) ?? denial(ofHoldOn: connection) {
+            return NativeAPI.problem(refusal)
+        }
         if let (keys, right) = caller.sight, node.replica.keyspace.sight(of: caller.who, with: right) != keys
         {
             return NativeAPI.problem(AccessRefusal.denied(user: caller.who.user, right, .kv, name: []))
@@ -71,7 +73,6 @@ extension NodeLoop {
         request.who = who
         let known = KnownPrincipal(who, in: node.replica.keyspace.access, at: timeOfRights)
         admit(known, needs + request.unfilteredNeeds, on: connection)
-        if let hold = holds[connection] { requirePermissions(forLease: hold.lease, on: connection) }
     }
 
     /// The user that a request's head proves, as far as that is known without hashing a password.
@@ -97,7 +98,8 @@ extension NodeLoop {
 
     private func cutOff(_ connection: ConnectionID, _ problem: Problem) {
         if let waiter = waiters.remove(connection) {
-            giveUp(waiter)
+            // An idempotency key would keep its place in the queue, for a client that may not return to it.
+            if case .end(let request, _, _) = waiter.cause { abandon(request) } else { giveUp(waiter) }
             server.watch(connection, false)
             return answer(connection, api.problem(problem, context: context()))
         }
@@ -110,8 +112,8 @@ extension NodeLoop {
         }
         noteCut(of: connection, problem.code)
         if let hold = holds[connection] {
+            release(hold, of: connection)
             endHold(of: connection, problem.code, problem.detail)
-            if let end = hold.atEnd { carryOutUnattended(end) }
         } else if let format = watches.format(of: connection.number) ?? streams.format(of: connection) {
             watches.remove(connection.number)
             streams.remove(connection)

@@ -8,7 +8,7 @@ struct PeerProbe: ~Copyable {
     static var processHeader: StaticString { "Parley-Process" }
     /// How long a node may take to write a checkpoint.
     private static let checkpointTimeout = Instant.Span.seconds(600)
-    private static let rejection = "rejects this node's cluster key or certificate"
+    private static let rejection = "requires https, or rejects this node's cluster key or certificate"
     private static let noDelivery =
         "requires authentication, and does not reach this node at the URL of its member: start it there, or "
         + "with an administrator's token in PARLEY_AUTH_TOKEN"

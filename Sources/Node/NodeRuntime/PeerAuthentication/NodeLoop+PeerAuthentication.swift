@@ -98,8 +98,8 @@ extension NodeLoop {
             ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
         warn(
             of: peer,
-            "refused messages with status 403: \(causes)the two can't exchange the peer secret, because one is "
-                + "no member for the other or is not at its member URL; for a member, copy the file peer-secret "
-                + "from a working node and restart it")
+            "refused messages with status 403: \(causes)the two can't exchange the peer secret, because "
+                + "one is no member for the other or is not at its member URL; for a member, copy the file "
+                + "peer-secret from a working node and restart it")
     }
 }

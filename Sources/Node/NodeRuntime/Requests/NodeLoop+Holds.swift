@@ -39,6 +39,8 @@ extension NodeLoop {
     private func giveBack(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
         guard plan.once == nil else { return }
         if isHeld(by: id) { return abandon(id) }
+        // A lease that was only renewed may be another user's, and the caller is no longer known.
+        if case .coordinated(.lease(.renewed)) = outcome, node.replica.keyspace.access.isEnabled { return }
         guard plan.hold?.endsAtOnce == true, let lease = heldLease(outcome) else { return }
         carryOutUnattended(.lease(.revoke(id: lease.id)))
     }
@@ -106,18 +108,21 @@ extension NodeLoop {
         _ response: HTTP.Response, _ member: HeldMember?
     ) {
         guard let wish = plan.hold else { return }
-        noteEnd(on: connection, response)
-        var head = api.renderHold(response)
-        dress(&head, for: connection)
         let isHeld = isHeld(by: request)
         let end: CoordinationCommand? =
             !wish.endsAtOnce ? nil : isHeld ? .abandon(request) : .lease(.revoke(id: lease.id))
+        if let end, let denial = denial(ofEnd: end, on: connection) {
+            return answer(
+                connection, api.problem(NativeAPI.problem(denial), traits: plan.traits, context: context()))
+        }
+        noteEnd(on: connection, response)
+        var head = api.renderHold(response)
+        dress(&head, for: connection)
         guard server.beginStream(connection, head, at: now) else {
             if let end { carryOutUnattended(end) }
             return
         }
         server.watch(connection)
-        requirePermissions(forLease: lease.id, on: connection)
         let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
         // It is renewed at once, which tells exactly until when it is held.
         holds[connection] = Hold(
@@ -214,7 +219,13 @@ extension NodeLoop {
     func letGo(_ connection: ConnectionID) {
         guard let hold = holds[connection] else { return }
         holds[connection] = nil
-        if let command = hold.atEnd { carryOutUnattended(command) }
+        release(hold, of: connection)
+    }
+
+    /// Gives up what was held. If other users have attached something meanwhile, the lease is left to expire.
+    func release(_ hold: Hold, of connection: ConnectionID) {
+        guard let command = hold.atEnd, denial(ofEnd: command, on: connection) == nil else { return }
+        carryOutUnattended(command)
     }
 
     /// Ends everything that is held: the node stops.

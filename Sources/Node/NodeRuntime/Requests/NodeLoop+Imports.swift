@@ -11,7 +11,11 @@ extension NodeLoop {
         advance(
             PendingRequest.Importing(
                 connection: connection, plan: plan, deadline: now + plan.timeout,
-                requestID: requestIDs.next(at: wall)))
+                requestID: nextID(on: connection)))
+    }
+
+    private func nextID(on connection: ConnectionID) -> RequestID {
+        requestIDs.next(at: wall).sent(by: callers.known(on: connection))
     }
 
     /// Gives each paused import another step.
@@ -31,7 +35,7 @@ extension NodeLoop {
         case .pause: requests.pause(importing)
         case .commit(let batch, let once):
             submit(
-                batch.operation, token: requests.insert(.importing(importing)), id: requestIDs.next(at: wall),
+                batch.operation, token: requests.insert(.importing(importing)), id: nextID(on: connection),
                 deadline: importing.deadline, once: once, on: connection)
         case .finish:
             if let code = importing.plan.failure {

@@ -14,10 +14,6 @@ extension NodeLoop {
     ) {
         guard opens(connection, head, traits, isFull: streams.isFull) else { return }
         let format: WatchFormat = traits.flags.contains(.events) ? .events : .lines
-        if source.topic == .transitions {
-            // Steps name resources of every kind.
-            underWay.last(on: connection)?.unfilteredNeeds = [Need(.admin, .cluster)]
-        }
         streams.add(connection, source, format: format, most: most, wait: wait, at: now)
     }
 
