@@ -32,7 +32,7 @@ check "a client warns, too" grep -q 'did you mean PARLEY_ENDPOINTS' <<<"$(PARLEY
 same "of repeated endpoints the last are used, with a warning" \
     "parley: warning: --endpoints is given 2 times; only the last value is used hunter2" \
     "$(parley get secret --endpoints "$(url 2)" --endpoints "$(url 1)" 2>&1 | xargs)"
-check "a variable behind a byte order mark is reported" grep -q 'did you mean PARLEY_CA' <<<"$(env $'\xef\xbb\xbfPARLEY_CA=x' parley get secret 2>&1)"
+check "a variable behind a byte order mark is reported" grep -q 'did you mean PARLEY_CA' <<<"$(env $'\xef\xbb\xbfPARLEY_CA=x' "$PARLEY_BIN" get secret 2>&1)"
 same "the API accepts 1h30m" 5400000 "$(get -X POST "$(url 1)/leases?ttl=1h30m" | jq .ttl_ms)"
 
 # The audit log under logrotate.

@@ -62,7 +62,7 @@ wait "$holder"
 eve=$(user eve --allow acquire=locks:shared)
 as "$eve" '/locks/shared/acquire?ttl=1h&wait=15s' -X POST -H 'Idempotency-Key: k' >/dev/null &
 waiter=$!
-has_waiter() { [ "$(as "$root" /locks/shared | jq '.waiters | length')" = 1 ]; }
+has_waiter() { [ "$(as "$root" /locks/shared | jq '.queue | length')" = 1 ]; }
 within 5 has_waiter
 same "and does not revoke what was attached meanwhile" true "$(as "$root" /locks/shared | jq .held)"
 admin user remove eve >/dev/null

@@ -98,8 +98,15 @@ extension NodeLoop {
 
     private func cutOff(_ connection: ConnectionID, _ problem: Problem) {
         if let waiter = waiters.remove(connection) {
-            // An idempotency key would keep its place in the queue, for a client that may not return to it.
-            if case .end(let request, _, _) = waiter.cause { abandon(request) } else { giveUp(waiter) }
+            // With an idempotency key it keeps its place only if its user can return, as with a new token.
+            let canReturn = callers[connection].map {
+                judge(Principal(user: $0.who.user)).refusal(of: $0.needs) == nil
+            }
+            if case .end(let request, _, _) = waiter.cause, canReturn != true {
+                abandon(request)
+            } else {
+                giveUp(waiter)
+            }
             server.watch(connection, false)
             return answer(connection, api.problem(problem, context: context()))
         }
