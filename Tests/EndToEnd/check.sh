@@ -81,8 +81,11 @@ end 9 11
 end 9 12
 
 # A signal ends the clients, not the verdict.
+revision_now() { get "$(url 1)/kv?prefix=&count" | jq .revision; }
+has_written() { [ "$(revision_now)" -gt $((revision_before + 550)) ]; }
+revision_before=$(revision_now)
 "$PARLEY_BIN" check --json --duration 60s --out "$WORK/cut.jsonl" >"$WORK/cut" 2>/dev/null </dev/null &
-sleep 1.5
+within 30 has_written
 kill -TERM $!
 code=0; wait $! || code=$?
 same "exit code after a signal" 0 "$code"
