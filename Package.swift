@@ -132,7 +132,7 @@ let package = Package(
             "Faces/Bench",
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "COpenSSL",
-                arguments,
+                "TLS", arguments,
             ]),
         target(
             "Faces/Commands",

@@ -145,6 +145,65 @@ start_tls 4
 check "a certificate for servers only is reported at startup" logged 4 'n4.crt is not valid for client authentication'
 check "and by the node that rejects it" logged 1 'handshake .*certificate purpose \(n4.nodes.test\)'
 
+# A single node, whose certificate has an intermediate. Users send only their leaf.
+end_all
+NODES=1
+rm -r n1 n1.log
+reload() { : >n1.log; signal HUP 1; logged 1 SIGHUP; }
+cp n2.crt n1.crt
+cp n2.key n1.key
+cp root.crt nodes1.pem
+start 1 --tls-cert n1.crt --tls-key n1.key --tls-ca nodes1.pem
+wait_ready
+watch_as n3
+replace nodes1.pem root.crt root.crl
+reload
+check "the first CRL ends connections that were not asked for a certificate" within 10 has_ended n3
+check "and a revoked one can't connect again" rejected n3
+bench() { # bench CA [URL]
+    PARLEY_CA=$1 "$PARLEY_BIN" bench put --duration 50ms --keys 1 --connections 1 --endpoints "${2:-$(url 1)}" 2>&1
+}
+iconv -t UTF-16 servers.crt >wide.crt
+check "bench accepts an intermediate as its CA, in UTF-16" bench wide.crt
+check "it checks the host" grep -q 'not valid for localhost' <<<"$(bench root.crt "https://localhost:$PORT" || true)"
+ca servers -revoke n2.crt
+ca servers -gencrl -crldays 30 | cat root.crt - >revoked.pem
+check "and CRLs" grep -q 'certificate revoked' <<<"$(bench revoked.pem || true)"
+
+end KILL 1
+openssl req -config /dev/null -x509 -key root.key -subj /CN=root -days 1 -addext "${AUTHORITY[0]}" -out earlier.crt
+cp root.crt users.pem
+start 1 --tls-cert n1.crt --tls-key n1.key --tls-client-ca users.pem
+wait_ready
+user alice root
+user held root
+openssl x509 -in stranger.crt -out leaf.crt
+cat root.crt servers.crt >both.pem
+check "a client's chain is completed from its CA file" \
+    "$PARLEY_BIN" put leaf 1 --endpoints "$(url 1)" --ca both.pem --client-cert leaf.crt --client-key stranger.key
+ca root -revoke held.crt -crl_hold holdInstructionReject
+ca root -gencrl -crl_lastupdate 20200101000000Z -crl_nextupdate 20200102000000Z >hold.crl
+sed -i '/CN=held$/d' root.index
+ca root -gencrl -crlhours 72 >fresh.crl
+mkdir twin
+(cd twin && root root 100 && ca root -gencrl -crldays 30 >root.crl)
+replace users.pem root.crt hold.crl twin/root.crl
+reload
+check "a CRL with a wrong signature is logged" logged 1 'CRL of /CN=root in users.pem is ignored'
+check "and reported" finding 1 certificate_invalid 'CRL of /CN=root in users.pem is ignored'
+check "it lifts no hold" rejected held
+replace users.pem earlier.crt root.crt hold.crl fresh.crl
+reload
+same "a newer CRL does" 1 "$(as held 1 /kv/leaf)"
+same "only that has a metric" "$(expiry crl -in fresh.crl -nextupdate)" "$(metric "$series"'{file="tls-client-ca",kind="crl"}')"
+same "it is due after three quarters of its lifetime" "$(($(expiry crl -in fresh.crl -nextupdate) - 18 * 3600))" \
+    "$(metric parley_tls_crl_due_timestamp_seconds)"
+same "neither the older CRL nor the older copy of the CA is reported" 0 \
+    "$(as alice 1 /doctor | jq '[.findings[] | select(.code | startswith("certificate"))] | length')"
+issue n1 servers / '50 days' subjectAltName=critical,IP:10.9.9.9
+reload
+check "a certificate for another host is not used" finding 1 certificate_invalid 'not valid for 127.0.0.1'
+
 mkdir short
 cp people.crt short/ca.crt
 cp people.key short/ca.key

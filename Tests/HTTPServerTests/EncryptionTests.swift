@@ -190,6 +190,7 @@ private final class Certificates {
     @Test func `a reload rejects a certificate that is worse than the current one`() throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         let secrets = try certificates.secrets(asksClients: true)
+        secrets.setMembership(url: "https://127.0.0.1:7071", hasPeers: true)
         let (before, own) = (secrets.expiries, certificates.authority)
         let node = CertificateAuthority.Holder.node(name: "n1", hosts: ["127.0.0.1"])
         let good = try own.makeKeyPair(for: node, days: 99)
@@ -197,6 +198,7 @@ private final class Certificates {
             (try own.makeKeyPair(for: node, days: -1), "expired"),
             (try others.authority.makeKeyPair(for: node, days: 2), "fails verification"),
             (try own.makeKeyPair(for: .client(name: "n1"), days: 2), "serverAuth"),
+            (try own.makeKeyPair(for: .node(name: "n1", hosts: ["10.9.9.9"]), days: 2), "for 127.0.0.1"),
             (KeyPair(certificate: good.certificate, key: own.own.key), "mismatch"),
             (
                 KeyPair(certificate: good.certificate + own.own.certificate.prefix(99), key: good.key),
@@ -211,6 +213,72 @@ private final class Certificates {
         try certificates.write(good, as: "n1")
         #expect(secrets.refresh().hasChanged && secrets.reloadFailure == nil)
         #expect(secrets.expiries.map(\.time) == [own.expiry, own.expiry])
+    }
+
+    @Test func `a node without peers accepts a certificate of another authority`() throws {
+        let (certificates, others) = (try Certificates(), try Certificates())
+        let secrets = try certificates.secrets(asksClients: true)
+        secrets.setMembership(url: "https://localhost:7071", hasPeers: false)
+        let pair = try others.authority.makeKeyPair(for: .node(name: "n1", hosts: ["localhost"]), days: 2)
+        try certificates.write(pair, as: "n1")
+        #expect(secrets.refresh().hasChanged && secrets.warnings(hasPeers: false).isEmpty)
+    }
+
+    @Test(arguments: [
+        ("https://localhost", false), ("https://127.0.0.1:1", false), ("https://guessed.test:1", true),
+        ("https://[::1]:1", true), ("http://127.0.0.1:1", true),
+    ])
+    func `a renewal must keep covering the node's URL`(url: String, isAccepted: Bool) throws {
+        let certificates = try Certificates()
+        let secrets = try certificates.secrets()
+        secrets.setMembership(url: url, hasPeers: false)
+        try certificates.make(.node(name: "n1", hosts: ["elsewhere.test"]), as: "n1")
+        #expect(secrets.refresh().hasChanged == isAccepted)
+        #expect(secrets.warnings(hasPeers: true).isEmpty)
+    }
+
+    @Test func `an expired extra certificate in the chain does not stop a renewal`() throws {
+        let certificates = try Certificates()
+        let (secrets, own) = (try certificates.secrets(), certificates.authority)
+        let pair = try own.makeKeyPair(for: .node(name: "n1", hosts: ["127.0.0.1"]), days: 2)
+        let extra = try own.makeKeyPair(for: .client(name: "cross"), days: -1).certificate
+        try certificates.write(KeyPair(certificate: pair.certificate + extra, key: pair.key), as: "n1")
+        #expect(secrets.refresh().hasChanged && secrets.warnings(hasPeers: true).isEmpty)
+    }
+
+    @Test func `a kept connection whose certificate is outdated is replaced without an error`() throws {
+        let (certificates, others) = (try Certificates(), try Certificates())
+        let secrets = try certificates.secrets()
+        let server = try TestServer(secrets: secrets)
+        var files = ClientFiles()
+        files.authorities = "\(certificates.folder)/ca.crt"
+        let trust = OutboundTLS(authorities: files.authorities, certificate: nil, key: nil)
+        files.hooks = TLSHooks(
+            hasAuthorities: true, hasIdentity: false, configure: { trust.configure($0) },
+            recheck: { trust.recheck($0) })
+        var client = HTTPClient(files: files)
+        let call = HTTPCall("PUT", "https://\(server.address)/x", body: [1])
+        #expect(try client.perform(call).body == [1])
+        let pair = try others.authority.makeKeyPair(for: .node(name: "n1", hosts: ["127.0.0.1"]), days: 1)
+        try certificates.write(pair, as: "n1")
+        try certificates.write(others.authority.own, as: "ca")
+        #expect(secrets.refresh().hasChanged)
+        usleep(1_100_000)  // The client checks its files once a second.
+        #expect(try client.perform(call).body == [1])
+        #expect(server.reaches { $0.counters.accepted == 2 && $0.counters.requests == 2 })
+    }
+
+    @Test func `a file in UTF-16 that libcurl reads is named as the cause`() throws {
+        let certificates = try Certificates()
+        let server = try TestServer(secrets: try certificates.secrets())
+        let pair = try certificates.authority.makeKeyPair(for: .client(name: "alice"), days: 1)
+        let wide: [UInt8] = [0xff, 0xfe] + pair.certificate.flatMap { [$0, 0] }
+        try certificates.write(KeyPair(certificate: wide, key: pair.key), as: "alice")
+        var client = certificates.client("alice")
+        let error = #expect(throws: CurlError.self) {
+            try client.perform(HTTPCall("GET", "https://\(server.address)/who"))
+        }
+        #expect(error?.reason.contains("UTF-16") == true, "\(error?.reason ?? "")")
     }
 
     @Test func `PEM files are read however they were saved`() throws {

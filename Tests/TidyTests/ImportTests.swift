@@ -54,7 +54,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Bench": (
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "COpenSSL",
-                "ArgumentParser",
+                "TLS", "ArgumentParser",
             ], ["Glibc", "Synchronization"]
         )
     ],

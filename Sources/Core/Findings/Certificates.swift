@@ -12,17 +12,19 @@ package struct CertificateFigures: Judged {
 
     private let kind: Kind
     private let subject, file: String
-    private let end: WallTime
+    private let end, warningTime: WallTime
 
     /// `subject` is the issuer for a CRL, and `end` its next update.
-    package init(_ kind: Kind = .certificate, subject: String = "", file: String, end: WallTime) {
-        (self.kind, self.subject, self.file, self.end) = (kind, subject, file, end)
+    package init(
+        _ kind: Kind = .certificate, subject: String = "", file: String, end: WallTime, warningTime: WallTime
+    ) {
+        (self.kind, self.subject, self.file) = (kind, subject, file)
+        (self.end, self.warningTime) = (end, warningTime)
     }
 
     package func findings(by witness: Witness) -> [Finding] {
         let left = Instant.Span.zero - witness.since(end)
-        // CRLs are often issued for a week.
-        guard left < .seconds((kind == .crl ? 3 : 14) * 86_400) else { return [] }
+        guard witness.since(warningTime) >= .zero else { return [] }
         let hasExpired = left <= .zero
         let name = kind == .certificate || subject.isEmpty ? "of" : "\(subject) on"
         let time = hasExpired ? "expired \(words(witness.since(end))) ago" : "expires in \(words(left))"
@@ -39,6 +41,23 @@ package struct CertificateFigures: Judged {
                 "The \(kind.rawValue) \(name) \(witness.node) \(time).", on: [witness.node],
                 [Fact("ends", end), Fact("file", file)], effect: effect,
                 next: "openssl \(command) \(quoted(file))  # replace it; the node reloads the file")
+        ]
+    }
+}
+
+/// A CRL that revokes nothing, because its signature does not verify.
+package struct IgnoredCRLFigures: Judged {
+    private let reason: String
+
+    /// `reason` names the file and the issuer.
+    package init(reason: String) { self.reason = reason }
+
+    package func findings(by witness: Witness) -> [Finding] {
+        [
+            Finding(
+                .certificateInvalid, .warning, "On \(witness.node), \(reason).", on: [witness.node],
+                [Fact("reason", reason)], effect: "The certificates that it lists are still accepted.",
+                next: "systemctl reload parley  # on \(witness.node), after correcting the file")
         ]
     }
 }

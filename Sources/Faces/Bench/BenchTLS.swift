@@ -5,27 +5,34 @@ import Console
 import Glibc
 import Platform
 import Primitives
+import TLS
 
 /// The trusted authorities and the client certificate that the environment names.
 final class BenchTLSContext {
     fileprivate let pointer: OpaquePointer
+    /// Called by OpenSSL during handshakes.
+    private let trust: OutboundTLS
 
     init(_ environment: Environment) throws(CommandFailure) {
         guard let pointer = SSL_CTX_new(TLS_client_method()) else {
             throw CommandFailure(.failure, "cannot set up TLS: \(lastTLSError())")
         }
         self.pointer = pointer
+        trust = OutboundTLS(
+            authorities: environment["PARLEY_CA"], certificate: environment["PARLEY_CLIENT_CERT"],
+            key: environment["PARLEY_CLIENT_KEY"])
         parley_tls_prepare(pointer)
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, nil)
         func check(_ result: Int32, _ file: String) throws(CommandFailure) {
             guard result == 1 else { throw CommandFailure(.failure, "cannot use \(file): \(lastTLSError())") }
         }
-        if let file = environment["PARLEY_CA"] {
-            try check(SSL_CTX_load_verify_file(pointer, file), file)
-        } else {
+        if let failure = trust.configure(UnsafeMutableRawPointer(pointer)) {
+            throw CommandFailure(.failure, failure)
+        }
+        if !trust.hasAuthorities {
             try check(SSL_CTX_set_default_verify_paths(pointer), "the system's authorities")
         }
-        guard let certificate = environment["PARLEY_CLIENT_CERT"] else { return }
+        guard !trust.hasIdentity, let certificate = environment["PARLEY_CLIENT_CERT"] else { return }
         try check(SSL_CTX_use_certificate_chain_file(pointer, certificate), certificate)
         let key = environment["PARLEY_CLIENT_KEY"] ?? certificate
         try check(SSL_CTX_use_PrivateKey_file(pointer, key, SSL_FILETYPE_PEM), key)
@@ -52,11 +59,14 @@ final class BenchTLSSession {
             let named = host.withCString { name in
                 SSL_ctrl(pointer, SSL_CTRL_SET_TLSEXT_HOSTNAME, 0, UnsafeMutableRawPointer(mutating: name))
             }
-            isReady = isReady && named == 1 && SSL_set1_host(pointer, host) == 1
+            isReady = isReady && named == 1
         }
         guard isReady else { throw CommandFailure(.failure, "cannot set up TLS: \(lastTLSError())") }
         ERR_clear_error()
         try shakeHands(on: socket, until: Clock.now() + timeout)
+        guard OutboundTLS.server(of: UnsafeMutableRawPointer(pointer), isValidFor: host) else {
+            throw CommandFailure(.unavailable, "the server's certificate is not valid for \(host)")
+        }
     }
 
     deinit { SSL_free(pointer) }
@@ -65,7 +75,10 @@ final class BenchTLSSession {
         while case let result = SSL_connect(pointer), result != 1 {
             let error = SSL_get_error(pointer, result)
             guard error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE else {
-                throw CommandFailure(.unavailable, "the TLS handshake failed: \(lastTLSError())")
+                let verdict = SSL_get_verify_result(pointer)
+                let detail =
+                    verdict == 0 ? "" : ": " + String(cString: X509_verify_cert_error_string(verdict))
+                throw CommandFailure(.unavailable, "the TLS handshake failed: \(lastTLSError())\(detail)")
             }
             let left = (deadline - Clock.now()).milliseconds
             guard left > 0 else { throw CommandFailure(.unavailable, "the TLS handshake timed out") }
@@ -97,5 +110,8 @@ final class BenchTLSSession {
 
 private func lastTLSError() -> String {
     defer { ERR_clear_error() }
+    if ERR_reason_error_string(ERR_peek_error()).map({ String(cString: $0) }) == "no start line" {
+        return "it is not PEM, or is saved as UTF-16"
+    }
     return ERR_reason_error_string(ERR_peek_last_error()).map { String(cString: $0) } ?? "connection closed"
 }

@@ -22,6 +22,12 @@ static inline void parley_tls_prepare(SSL_CTX *context) {
     SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
 }
 
+/// A certificate that comes without a chain gets one from this store, in each handshake.
+static inline void parley_tls_complete_chains(SSL_CTX *context, X509_STORE *store) {
+    SSL_CTX_clear_mode(context, SSL_MODE_NO_AUTO_CHAIN);
+    SSL_CTX_set1_chain_cert_store(context, store);
+}
+
 /// This connection keeps its buffers between records.
 static inline void parley_tls_keep_buffers(SSL *session) { SSL_clear_mode(session, SSL_MODE_RELEASE_BUFFERS); }
 

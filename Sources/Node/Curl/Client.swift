@@ -130,7 +130,12 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_NOBODY, call.method == "HEAD" ? 1 : 0)
         let headers = HeaderList(Self.lines(of: call), isSigned: isSigning)
         easy.set(CURLOPT_HTTPHEADER, headers)
-        let code = send(call)
+        var code = send(call)
+        if code == CURLE_ABORTED_BY_CALLBACK, state.pointee.tls?.failure != nil, !easy.hasSent {
+            // The certificate of a kept connection is no longer accepted, but the server may have a new one.
+            state.pointee.begin(limit: call.responseLimit, consume: consume, handle: easy.pointer)
+            code = send(call)
+        }
         easy.set(CURLOPT_HTTPHEADER, UnsafeRawPointer?.none)
         let sink = state.pointee.sink
         guard code == CURLE_OK else {

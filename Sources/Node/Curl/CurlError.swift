@@ -50,7 +50,8 @@ public struct CurlError: Error, Sendable, Hashable, CustomStringConvertible {
             reason = "cancelled"
         } else {
             kind = CurlError.kind(of: code)
-            reason = detail.isEmpty ? general : detail
+            let hint = detail.contains("no start line") ? " (the file is not PEM, or is saved as UTF-16)" : ""
+            reason = detail.isEmpty ? general : detail + hint
         }
     }
 

@@ -15,7 +15,7 @@ public struct CertificateProblem: Sendable, Equatable {
     public let description: String
 
     /// Whether it matters for a node without peers, too.
-    var affectsClients: Bool { kind == .outOfDate || kind == .notForServers }
+    var affectsClients: Bool { [.outOfDate, .notForServers, .revoked].contains(kind) }
 
     /// Checks the node's own certificate as a peer with the same authorities would.
     static func all(of identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) -> [CertificateProblem] {
@@ -23,22 +23,19 @@ public struct CertificateProblem: Sendable, Equatable {
         func add(_ kind: Kind, _ text: String) {
             problems.append(.init(kind: kind, description: "the certificate \(files.certificate) \(text)"))
         }
-        var isVerified = false
         do throws(VerificationError) {
-            isVerified = try policy.nodes?.verify(identity.chain, for: .any) != nil
+            _ = try policy.nodes?.verify(identity.chain, for: .any)
         } catch {
             let authorities = files.authorities ?? files.clientAuthorities ?? ""
             let kind: Kind =
                 error.isOutOfDate ? .outOfDate : error.code == X509_V_ERR_CERT_REVOKED ? .revoked : .untrusted
             add(kind, "fails verification against \(authorities): \(error)")
         }
-        let now = Clock.wallTime()
-        if !isVerified, problems.first?.kind != .outOfDate,
-            let stale = identity.chain.first(where: { $0.notAfter <= now || $0.notBefore > now })
-        {
-            add(
-                .outOfDate,
-                "\(stale.notBefore > now ? "is not yet valid" : "has expired") (\(stale.displayName))")
+        // Only the leaf: a chain file may hold expired cross-certificates that no client needs.
+        let (now, leaf) = (Clock.wallTime(), identity.leaf)
+        if problems.first?.kind != .outOfDate, leaf.notAfter <= now || leaf.notBefore > now {
+            let state = leaf.notBefore > now ? "is not yet valid" : "has expired"
+            add(.outOfDate, "\(state) (\(leaf.displayName))")
         }
         if X509_check_purpose(identity.leaf.pointer, X509_PURPOSE_SSL_SERVER, 0) != 1 {
             add(.notForServers, "is not valid for server authentication: it needs the key usage serverAuth")
@@ -61,7 +58,7 @@ public struct CertificateProblem: Sendable, Equatable {
     }
 }
 
-/// The earliest expiry among the certificates or CRLs of one kind in one file.
+/// The expiry of a current CRL, or the earliest among the certificates of one kind in one file.
 public struct Expiry: Sendable, Equatable {
     /// What can expire.
     public enum Kind: String, Sendable {
@@ -78,26 +75,36 @@ public struct Expiry: Sendable, Equatable {
     public let subject: String
     /// The end of the validity period, or the CRL's next update.
     public let time: WallTime
+    /// When to start warning: 14 days earlier; for a CRL a quarter of its lifetime, and at most 3 days.
+    public let warningTime: WallTime
 
+    /// Returns the earliest first within each file and kind.
     static func all(of identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) -> [Expiry] {
+        let day: Int64 = 86_400_000
         var expiries: [Expiry] = []
-        func add(_ option: String, _ path: String, _ kind: Kind, _ items: [(String, WallTime)]) {
-            guard let (subject, time) = items.min(by: { $0.1 < $1.1 }) else { return }
-            expiries.append(Expiry(option: option, path: path, kind: kind, subject: subject, time: time))
-        }
-        let own = identity.chain.map { ($0.displayName, $0.notAfter) }
-        add("tls-cert", files.certificate, .certificate, [own[0]])
-        add("tls-cert", files.certificate, .intermediate, Array(own.dropFirst()))
-        for (option, path, bundle) in [
-            ("tls-ca", files.authorities, policy.nodeBundle),
-            ("tls-client-ca", files.clientAuthorities, policy.clientBundle),
-        ] {
-            guard let path, let bundle else { continue }
-            add(option, path, .authority, bundle.certificates.map { ($0.displayName, $0.notAfter) })
-            let lists = bundle.revocationLists.compactMap { list in
-                list.nextUpdate.map { (list.issuerName, $0) }
+        func add(_ option: String, _ path: String, _ kind: Kind, _ certificates: some Sequence<Certificate>) {
+            // A renewed certificate replaces the earlier ones with its subject.
+            let latest = Dictionary(certificates.map { ($0.displayName, $0.notAfter) }) { max($0, $1) }
+            guard let (subject, time) = latest.min(by: { ($0.value, $0.key) < ($1.value, $1.key) }) else {
+                return
             }
-            add(option, path, .crl, lists)
+            expiries.append(
+                Expiry(
+                    option: option, path: path, kind: kind, subject: subject, time: time,
+                    warningTime: WallTime(milliseconds: time.milliseconds - 14 * day)))
+        }
+        add("tls-cert", files.certificate, .certificate, [identity.leaf])
+        add("tls-cert", files.certificate, .intermediate, identity.chain.dropFirst())
+        for (option, path, bundle) in policy.bundles(in: files) {
+            add(option, path, .authority, bundle.certificates)
+            let lists = bundle.revocationLists.compactMap { list -> Expiry? in
+                guard let time = list.nextUpdate, !policy.isSuperseded(list) else { return nil }
+                let lifetime = max(0, time.milliseconds - list.thisUpdate.milliseconds)
+                return Expiry(
+                    option: option, path: path, kind: .crl, subject: list.issuerName, time: time,
+                    warningTime: WallTime(milliseconds: time.milliseconds - min(3 * day, lifetime / 4)))
+            }
+            expiries += lists.sorted { $0.time < $1.time }
         }
         return expiries
     }

@@ -174,7 +174,7 @@ private struct HandshakeLoop: ~Copyable {
         hasWithdrawals.value.store(true, ordering: .releasing)
         ended.bell.ring()
         for reason in reasons {
-            failures.log("closing the TLS connections of a client certificate: \(reason)", at: now)
+            failures.log("closing the TLS connections of \(reason)", at: now)
         }
     }
 
@@ -229,7 +229,6 @@ private struct HandshakeLoop: ~Copyable {
 
     private mutating func identify(_ session: borrowing TLSSession, from host: String) -> ClientCertificate? {
         guard let (leaf, identity) = session.register(in: &open) else { return nil }
-        if identity?.isNode == true { secrets.hasPeers.store(true, ordering: .relaxed) }
         if identity == nil, secrets.files.identifiesPeers, !secrets.files.hasClusterKey {
             failures.log(
                 "the TLS certificate from \(host) (\(leaf.displayName)) identifies neither a node nor a "

@@ -9,7 +9,7 @@ final class AcceptedChain: Sendable {
 }
 
 /// The client certificates of open connections. Each is verified again when it expires or the authorities
-/// change.
+/// change. The empty chain stands for all clients that were not asked for a certificate.
 struct OpenCertificates {
     private struct Key: Hashable {
         let certificates: [Certificate]
@@ -42,7 +42,7 @@ struct OpenCertificates {
         return chain
     }
 
-    /// Marks the chains that are no longer accepted, and returns the reason for each.
+    /// Marks the chains that are no longer accepted, and returns for each whose it is and why.
     mutating func check(against policy: TrustPolicy, at now: Instant) -> [String] {
         let time = Clock.wallTime()
         let due = entries.filter { $1.chain == nil || $1.policy !== policy || $1.expiry <= time }
@@ -53,13 +53,17 @@ struct OpenCertificates {
             budget -= 1
             do throws(VerificationError) {
                 let verdict = try policy.verifyClient(key.certificates)
-                if verdict.identity == key.identity {
+                if key.certificates.isEmpty, policy.requestsCertificates {
+                    reasons.append("clients that were not asked for a certificate: there is a CRL now")
+                } else if verdict.identity != key.identity {
+                    let name = key.certificates[0].displayName
+                    reasons.append("a client certificate: its role has changed (\(name))")
+                } else {
                     entries[key] = Entry(chain: chain, expiry: verdict.expiry, policy: policy)
                     continue
                 }
-                reasons.append("its role has changed (\(key.certificates[0].displayName))")
             } catch {
-                reasons.append(error.description)
+                reasons.append("a client certificate: \(error)")
             }
             chain.isWithdrawn.store(true, ordering: .releasing)
         }

@@ -84,7 +84,8 @@ public final class OutboundTLS: Sendable {
             return TLSError("cannot use the client certificate").description
         }
         guard hasAuthorities else { return nil }
-        guard current.store != nil else { return current.failure ?? "there are no authorities" }
+        guard let store = current.store else { return current.failure ?? "there are no authorities" }
+        store.completeChains(in: context)
         SSL_CTX_set_cert_verify_callback(
             context,
             { context, owner in
@@ -120,15 +121,19 @@ public final class OutboundTLS: Sendable {
         }
     }
 
+    /// Whether the server of a connection (an `SSL`) has a certificate for `host`. Callers other than libcurl
+    /// must check this after the handshake.
+    public static func server(of connection: UnsafeMutableRawPointer, isValidFor host: String) -> Bool {
+        let chain = Certificate.all(in: SSL_get_peer_cert_chain(OpaquePointer(connection)))
+        return chain.first?.isValid(forHost: host) == true
+    }
+
     private func verifyHandshake(_ context: OpaquePointer?) -> Int32 {
         guard let store = current(isConnecting: false).store else { return 0 }
         do throws(VerificationError) {
             let expiry = try store.verify(Certificate.presented(in: context), for: .server)
             let verified = Self.verified(TLSSession.connection(verifiedIn: context))
             (verified.store, verified.expiry) = (store, expiry)
-            source.withLock {
-                if case .node(let secrets) = $0 { secrets.hasPeers.store(true, ordering: .relaxed) }
-            }
             return 1
         } catch {
             X509_STORE_CTX_set_error(context, error.code)

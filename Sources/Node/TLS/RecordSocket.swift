@@ -9,7 +9,7 @@ struct RecordSocket {
     var keepsBuffers = false
     /// Set during the handshake.
     var verification: TLSSession.Verification?
-    /// Set after the handshake, if the client has sent a certificate.
+    /// Set after the handshake, unless the client was asked for a certificate and sent none.
     var accepted: AcceptedChain?
     /// What was taken from the kernel before OpenSSL asked for it.
     private var fetched: [UInt8] = []

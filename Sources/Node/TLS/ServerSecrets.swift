@@ -58,8 +58,7 @@ public final class ServerSecrets: Sendable {
     /// Locked during file I/O, so only ``refresh(force:)`` may use it.
     private let sources: Mutex<Sources>
     private let state: Mutex<(context: Context, failure: String?)>
-    /// Whether this node has had a connection with another one.
-    let hasPeers = Atomic<Bool>(false)
+    private let membership = Mutex<(host: String?, hasPeers: Bool)>((nil, false))
 
     /// Reads the files. Throws if they can't be used at all; see also ``problems(hasPeers:)``.
     public init(_ files: TLSFiles) throws(TLSError) {
@@ -79,6 +78,13 @@ public final class ServerSecrets: Sendable {
 
     var context: Context { state.withLock { $0.context } }
 
+    /// Sets what reloads are validated against: the node's member URL, and whether there are other members.
+    public func setMembership(url: String, hasPeers: Bool) {
+        let authority = String(url.dropFirst("https://".count).prefix { $0 != "/" })
+        let host = (SocketAddress.split(authority) ?? SocketAddress.split(authority + ":443"))?.host
+        membership.withLock { $0 = (url.hasPrefix("https://") ? host : nil, hasPeers) }
+    }
+
     /// A new connection, on a socket that does not block.
     func makeSession() -> TLSSession? { TLSSession(context) }
 
@@ -90,6 +96,14 @@ public final class ServerSecrets: Sendable {
         let context = context
         return CertificateProblem.all(of: context.identity, context.policy, files)
             .filter { hasPeers || $0.affectsClients }
+    }
+
+    /// One line for each CRL in use that is ignored because of its signature.
+    public var ignoredRevocationLists: [String] { context.ignoredRevocationLists }
+
+    /// The lines to log when the files have been loaded.
+    public func warnings(hasPeers: Bool) -> [String] {
+        problems(hasPeers: hasPeers).map(\.description) + ignoredRevocationLists
     }
 
     /// Why the files on disk are not in use; nil if they are.
@@ -147,18 +161,27 @@ public final class ServerSecrets: Sendable {
                 throw TLSError(line: "all authorities in \(path) have expired")
             }
         }
+        let (host, hasPeers) = membership.withLock { $0 }
         let existing = CertificateProblem.all(of: old.identity, old.policy, files).map(\.kind)
         let added = CertificateProblem.all(of: identity, policy, files).first { problem in
+            guard problem.affectsClients || hasPeers else { return false }
             guard identity == old.identity else {
                 // Any certificate that is in date is better than an expired one.
                 return problem.kind == .outOfDate
                     || !existing.contains(problem.kind) && !existing.contains(.outOfDate)
             }
             // A CRL always counts. Dropping the node's own authority would cut it off from its peers.
-            return problem.kind != .revoked && !existing.contains(problem.kind)
-                && hasPeers.load(ordering: .relaxed)
+            return problem.kind != .revoked && !existing.contains(problem.kind) && hasPeers
         }
         if let added { throw TLSError(line: added.description) }
+        // The URL may be a guess that nobody uses, so it counts only if the current certificate covers it.
+        if let host, !existing.contains(.outOfDate), old.identity.leaf.isValid(forHost: host),
+            !identity.leaf.isValid(forHost: host)
+        {
+            throw TLSError(
+                line: "the certificate \(files.certificate) is not valid for \(host), the host of this "
+                    + "node's URL")
+        }
     }
 }
 
@@ -177,12 +200,19 @@ final class Context: @unchecked Sendable {
     let identity: Identity
     let policy: TrustPolicy
     let expiries: [Expiry]
+    let ignoredRevocationLists: [String]
 
     init(_ identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) throws(TLSError) {
         ERR_clear_error()
         guard let pointer = SSL_CTX_new(TLS_server_method()) else { throw TLSError("TLS") }
         (self.pointer, self.identity, self.policy) = (pointer, identity, policy)
         expiries = Expiry.all(of: identity, policy, files)
+        ignoredRevocationLists = policy.bundles(in: files).flatMap { _, path, bundle in
+            bundle.revocationLists.filter(policy.hasBadSignature).map {
+                "the CRL of \($0.issuerName) in \(path) is ignored: its signature does not match "
+                    + "that authority"
+            }
+        }
         parley_tls_prepare(pointer)
         guard identity.install(in: pointer) else {
             throw TLSError("cannot use the certificate \(files.certificate)")

@@ -104,9 +104,11 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
 
     /// Registers the client's certificate after the handshake. Returns nil if it has sent none.
     func register(in open: inout OpenCertificates) -> (leaf: Certificate, identity: ClientCertificate?)? {
-        guard let done = records.pointee.verification.take(), let verdict = done.verdict,
-            let leaf = done.chain.first
-        else { return nil }
+        guard let done = records.pointee.verification.take() else { return nil }
+        if !done.policy.requestsCertificates {
+            records.pointee.accepted = open.add([], TrustPolicy.Verdict(), by: done.policy, at: Clock.now())
+        }
+        guard let verdict = done.verdict, let leaf = done.chain.first else { return nil }
         records.pointee.accepted = open.add(done.chain, verdict, by: done.policy, at: Clock.now())
         return (leaf, verdict.identity)
     }

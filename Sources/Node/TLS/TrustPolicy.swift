@@ -36,6 +36,35 @@ final class TrustPolicy: Sendable {
     /// Whether clients are asked for a certificate, if only to turn away a revoked node.
     var requestsCertificates: Bool { identifiesClients || nodeBundle?.revocationLists.isEmpty == false }
 
+    /// Whether a later CRL of the same authority, in either file, replaces this one.
+    func isSuperseded(_ list: RevocationList) -> Bool {
+        let signers = namedIssuers(of: list).filter(list.isSigned)
+        return allBundles.flatMap(\.revocationLists).contains {
+            $0.supersedes(list) && namedIssuers(of: $0).filter($0.isSigned) == signers
+        }
+    }
+
+    /// Whether the files have authorities with the name of the CRL's issuer, but none of them signed it.
+    func hasBadSignature(_ list: RevocationList) -> Bool {
+        let issuers = namedIssuers(of: list)
+        return !issuers.isEmpty && !issuers.contains(where: list.isSigned)
+    }
+
+    /// Returns each file's content with its option and path.
+    func bundles(in files: TLSFiles) -> [(option: String, path: String, bundle: AuthorityBundle)] {
+        [("tls-ca", files.authorities, nodeBundle), ("tls-client-ca", files.clientAuthorities, clientBundle)]
+            .compactMap { option, path, bundle in
+                guard let path, let bundle else { return nil }
+                return (option, path, bundle)
+            }
+    }
+
+    private var allBundles: [AuthorityBundle] { [nodeBundle, clientBundle].compactMap { $0 } }
+
+    private func namedIssuers(of list: RevocationList) -> [Certificate] {
+        allBundles.flatMap(\.certificates).filter(list.hasIssuerName)
+    }
+
     /// Verifies a client's chain, leaf first.
     func verifyClient(_ chain: [Certificate]) throws(VerificationError) -> Verdict {
         guard let leaf = chain.first else { return Verdict() }

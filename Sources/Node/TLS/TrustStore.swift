@@ -77,11 +77,23 @@ final class TrustStore: @unchecked Sendable {
         for (index, certificate) in path.enumerated() {
             let isRoot = X509_self_signed(certificate.pointer, 0) == 1
             let issuer = index + 1 < path.count ? path[index + 1] : isRoot ? certificate : nil
-            if revocationLists.contains(where: { $0.revokes(certificate, issuedBy: issuer) }) {
+            if isRevoked(certificate, by: issuer) {
                 throw VerificationError(code: X509_V_ERR_CERT_REVOKED, subject: certificate.displayName)
             }
         }
         return path.map(\.notAfter).min() ?? WallTime(milliseconds: 0)
+    }
+
+    /// Makes an `SSL_CTX` take the intermediates that its certificate lacks from the authorities.
+    func completeChains(in context: OpaquePointer) { parley_tls_complete_chains(context, store) }
+
+    /// Only the issuer's newest CRL counts, so that a hold can be lifted.
+    private func isRevoked(_ certificate: Certificate, by issuer: Certificate?) -> Bool {
+        func isAuthentic(_ list: RevocationList) -> Bool { issuer.map(list.isSigned) ?? true }
+        return revocationLists.contains { list in
+            list.lists(certificate) && isAuthentic(list)
+                && !revocationLists.contains { $0.supersedes(list) && isAuthentic($0) }
+        }
     }
 
     private func buildPath(

@@ -58,6 +58,13 @@ final class Certificate: @unchecked Sendable, Hashable {
         return String(decoding: name.utf8.prefix(128).filter { (33..<127).contains($0) }, as: UTF8.self)
     }
 
+    /// Whether a client would accept it for this DNS name or IP address.
+    func isValid(forHost host: String) -> Bool {
+        defer { ERR_clear_error() }
+        let asAddress = X509_check_ip_asc(pointer, host, 0)
+        return (asAddress == -2 ? X509_check_host(pointer, host, 0, 0, nil) : asAddress) == 1
+    }
+
     /// Returns the values of one attribute of the subject, such as `NID_commonName`.
     func subject(_ attribute: Int32) -> [String] {
         let subject = X509_get_subject_name(pointer)
@@ -115,15 +122,48 @@ final class RevocationList: @unchecked Sendable, Equatable {
         X509_CRL_match(left.pointer, right.pointer) == 0
     }
 
+    var thisUpdate: WallTime { wallTime(X509_CRL_get0_lastUpdate(pointer)) ?? WallTime(milliseconds: 0) }
     var nextUpdate: WallTime? { wallTime(X509_CRL_get0_nextUpdate(pointer)) }
     var issuerName: String { format(X509_CRL_get_issuer(pointer)) }
 
-    /// Whether the list names the certificate. The signature distinguishes authorities with the same name.
-    func revokes(_ certificate: Certificate, issuedBy issuer: Certificate?) -> Bool {
+    /// Whether it has an entry for the certificate.
+    func lists(_ certificate: Certificate) -> Bool {
         var entry: OpaquePointer?
-        guard X509_CRL_get0_by_cert(pointer, &entry, certificate.pointer) == 1 else { return false }
+        return X509_CRL_get0_by_cert(pointer, &entry, certificate.pointer) == 1
+    }
+
+    func hasIssuerName(of authority: Certificate) -> Bool {
+        X509_NAME_cmp(X509_CRL_get_issuer(pointer), X509_get_subject_name(authority.pointer)) == 0
+    }
+
+    /// The signature distinguishes authorities with the same name.
+    func isSigned(by authority: Certificate) -> Bool {
         defer { ERR_clear_error() }
-        return issuer.map { X509_CRL_verify(pointer, X509_get0_pubkey($0.pointer)) != 0 } ?? true
+        return X509_CRL_verify(pointer, X509_get0_pubkey(authority.pointer)) == 1
+    }
+
+    /// Whether it is a later, full CRL with the same issuer and scope. The caller checks the signatures.
+    func supersedes(_ other: RevocationList) -> Bool {
+        let keys = [self, other].compactMap { $0.extensionValue(NID_authority_key_identifier) }
+        guard X509_CRL_cmp(pointer, other.pointer) == 0, keys.first == keys.last,
+            extensionValue(NID_delta_crl) == nil,
+            extensionValue(NID_issuing_distribution_point)
+                == other.extensionValue(NID_issuing_distribution_point)
+        else { return false }
+        guard thisUpdate == other.thisUpdate else { return thisUpdate > other.thisUpdate }
+        // The DER encodings of non-negative integers sort like their values.
+        guard let number = extensionValue(NID_crl_number), let earlier = other.extensionValue(NID_crl_number)
+        else { return false }
+        return earlier.lexicographicallyPrecedes(number)
+    }
+
+    private func extensionValue(_ identifier: Int32) -> [UInt8]? {
+        let index = X509_CRL_get_ext_by_NID(pointer, identifier, -1)
+        guard index >= 0, let value = X509_EXTENSION_get_data(X509_CRL_get_ext(pointer, index)) else {
+            return nil
+        }
+        let count = Int(ASN1_STRING_length(value))
+        return Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(value), count: count))
     }
 }
 
@@ -151,7 +191,8 @@ struct Identity: Sendable, Equatable {
     /// Makes an `SSL_CTX` present it. Fails for a key that is too weak, for example.
     func install(in context: OpaquePointer) -> Bool {
         Certificate.withStack(of: chain.dropFirst()) {
-            SSL_CTX_use_cert_and_key(context, leaf.pointer, key.pointer, $0, 1) == 1
+            // An empty chain would stop OpenSSL from completing it.
+            SSL_CTX_use_cert_and_key(context, leaf.pointer, key.pointer, chain.count > 1 ? $0 : nil, 1) == 1
         }
     }
 }

@@ -304,10 +304,10 @@ groups:
         expr: >
           (parley_certificate_end_timestamp_seconds > 0) - time() < 14 * 86400
           or (parley_tls_expiry_timestamp_seconds{kind=~"intermediate|authority"} > 0) - time() < 14 * 86400
-          or (parley_tls_expiry_timestamp_seconds{kind="crl"} > 0) - time() < 3 * 86400
+          or (parley_tls_crl_due_timestamp_seconds > 0) < time()
         labels: {severity: warning}
         annotations:
-          summary: "A certificate or CA of {{ $labels.instance }} expires within 14 days, or a CRL within 3."
+          summary: "A certificate or CA of {{ $labels.instance }} expires within 14 days, or a CRL is due."
           impact: None yet. An expired certificate or CA makes connections fail; an expired CRL misses later revocations.
           action: parley doctor names the file. Replace it; the node reloads it.
       - alert: ParleyTLSReloadFailed

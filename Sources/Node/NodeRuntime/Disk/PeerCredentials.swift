@@ -32,6 +32,13 @@ extension TLSFiles {
     }
 }
 
+extension ServerSecrets {
+    /// Makes reloads validate against the current members.
+    func follow(_ roster: Roster) {
+        setMembership(url: roster.ownMember.agreed ?? roster.ownMember.url, hasPeers: !roster.peers.isEmpty)
+    }
+}
+
 extension TLSHooks {
     fileprivate convenience init(_ outbound: OutboundTLS) {
         self.init(

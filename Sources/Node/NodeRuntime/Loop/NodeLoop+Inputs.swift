@@ -35,8 +35,8 @@ extension NodeLoop {
         switch news {
         case .certificates:
             report(.notice("the files for TLS have changed: new connections use them"))
-            for problem in secrets?.problems(hasPeers: !roster.peers.isEmpty) ?? [] {
-                report(.warning(problem.description))
+            for warning in secrets?.warnings(hasPeers: !roster.peers.isEmpty) ?? [] {
+                report(.warning(warning))
             }
         case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
         case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))

@@ -28,6 +28,7 @@ extension NodeLoop {
         }
         members.sort { $0.id < $1.id }
         for member in roster.follow(members) where member.id != roster.own { look(for: member) }
+        secrets?.follow(roster)
         api.follow(members: roster.members.map(\.name))
         sharePeersWithKeyring()
         let peers = roster.peers

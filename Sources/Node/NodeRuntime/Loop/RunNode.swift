@@ -58,7 +58,7 @@ private func start(
     let secrets = try configuration.tls.map(readSecrets)
     let handshakes = try starting { try secrets.map { try Handshakes($0) { report(.warning($0)) } } }
     let hasPeers = configuration.members.count > 1 || !configuration.joinURLs.isEmpty
-    for problem in secrets?.problems(hasPeers: hasPeers) ?? [] { report(.warning(problem.description)) }
+    for warning in secrets?.warnings(hasPeers: hasPeers) ?? [] { report(.warning(warning)) }
     defer { handshakes?.stop() }
     var server = try starting {
         try makeServer(configuration, httpLimits(configuration.memory), gate, handshakes, report)
@@ -205,6 +205,7 @@ private func run(
     let peers = try PeerTransport(headers: peerHeaders(configuration, roster, gate.keyring), files: files) {
         mailbox.deliver(.peer($0))
     }
+    secrets?.follow(roster)
     let secretFiles = try SecretFiles(
         secrets, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError

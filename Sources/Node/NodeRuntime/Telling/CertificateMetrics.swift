@@ -5,7 +5,7 @@ import Telemetry
 
 /// The metrics of the TLS files.
 struct CertificateMetrics {
-    private let certificateEnd, reloadFailed: Metrics.Gauge
+    private let certificateEnd, reloadFailed, crlDue: Metrics.Gauge
     private let expiries: [(option: String, kind: Expiry.Kind, gauge: Metrics.Gauge)]
 
     init(_ metrics: inout Metrics) {
@@ -15,6 +15,9 @@ struct CertificateMetrics {
         reloadFailed = metrics.gauge(
             "parley_tls_reload_failed",
             help: "1 while changed TLS files are invalid and therefore not in use.")
+        crlDue = metrics.gauge(
+            "parley_tls_crl_due_timestamp_seconds",
+            help: "When the first CRL is due for replacement, in seconds since 1970; 0 if there is none.")
         // The label is the option, not the path: anybody may read the metrics.
         let family = metrics.family(
             "parley_tls_expiry_timestamp_seconds", .gauge,
@@ -35,6 +38,8 @@ struct CertificateMetrics {
             metrics.set(gauge, to: seconds)
             if kind == .certificate { metrics.set(certificateEnd, to: seconds) }
         }
+        let due = current.filter { $0.kind == .crl }.map(\.warningTime).min()
+        metrics.set(crlDue, to: (due?.milliseconds ?? 0) / 1_000)
         metrics.set(reloadFailed, to: secrets.reloadFailure == nil ? 0 : 1)
     }
 }
@@ -50,11 +55,14 @@ extension ServerSecrets {
                 case .authority: .authority
                 case .crl: .crl
                 }
-            return CertificateFigures(kind, subject: expiry.subject, file: expiry.path, end: expiry.time)
+            return CertificateFigures(
+                kind, subject: expiry.subject, file: expiry.path, end: expiry.time,
+                warningTime: expiry.warningTime)
         }
         for problem in problems(hasPeers: hasPeers) {
             figures.append(InvalidCertificateFigures(reason: problem.description, isInUse: true))
         }
+        for reason in ignoredRevocationLists { figures.append(IgnoredCRLFigures(reason: reason)) }
         if let reloadFailure {
             figures.append(InvalidCertificateFigures(reason: reloadFailure, isInUse: false))
         }
