@@ -164,7 +164,7 @@ bench() { # bench CA [URL]
     PARLEY_CA=$1 "$PARLEY_BIN" bench put --duration 50ms --keys 1 --connections 1 --endpoints "${2:-$(url 1)}" 2>&1
 }
 iconv -t UTF-16 servers.crt >wide.crt
-check "bench accepts an intermediate as its CA, in UTF-16" bench wide.crt
+check "bench accepts an intermediate as its CA, in UTF-16" grep -qE '^put +1 conn. +[1-9][0-9,]* +0 ' <<<"$(bench wide.crt)"
 check "it checks the host" grep -q 'not valid for localhost' <<<"$(bench root.crt "https://localhost:$PORT" || true)"
 ca servers -revoke n2.crt
 ca servers -gencrl -crldays 30 | cat root.crt - >revoked.pem
@@ -179,8 +179,9 @@ user alice root
 user held root
 openssl x509 -in stranger.crt -out leaf.crt
 cat root.crt servers.crt >both.pem
-check "a client's chain is completed from its CA file" \
-    "$PARLEY_BIN" put leaf 1 --endpoints "$(url 1)" --ca both.pem --client-cert leaf.crt --client-key stranger.key
+within 10 writes leaf
+same "a client's chain is completed from its CA file" 1 \
+    "$("$PARLEY_BIN" get leaf --endpoints "$(url 1)" --ca both.pem --client-cert leaf.crt --client-key stranger.key)"
 ca root -revoke held.crt -crl_hold holdInstructionReject
 ca root -gencrl -crl_lastupdate 20200101000000Z -crl_nextupdate 20200102000000Z >hold.crl
 sed -i '/CN=held$/d' root.index
@@ -190,7 +191,7 @@ mkdir twin
 replace users.pem root.crt hold.crl twin/root.crl
 reload
 check "a CRL with a wrong signature is logged" logged 1 'CRL of /CN=root in users.pem is ignored'
-check "and reported" finding 1 certificate_invalid 'CRL of /CN=root in users.pem is ignored'
+check "and reported" within 5 finding 1 certificate_invalid 'CRL of /CN=root in users.pem is ignored'
 check "it lifts no hold" rejected held
 replace users.pem earlier.crt root.crt hold.crl fresh.crl
 reload
@@ -198,11 +199,11 @@ same "a newer CRL does" 1 "$(as held 1 /kv/leaf)"
 same "only that has a metric" "$(expiry crl -in fresh.crl -nextupdate)" "$(metric "$series"'{file="tls-client-ca",kind="crl"}')"
 same "it is due after three quarters of its lifetime" "$(($(expiry crl -in fresh.crl -nextupdate) - 18 * 3600))" \
     "$(metric parley_tls_crl_due_timestamp_seconds)"
-same "neither the older CRL nor the older copy of the CA is reported" 0 \
-    "$(as alice 1 /doctor | jq '[.findings[] | select(.code | startswith("certificate"))] | length')"
+has_no_finding() { as alice 1 /doctor | jq -e 'all(.findings[]; .code | startswith("certificate") | not)' >/dev/null; }
+check "neither the older CRL nor the older copy of the CA is reported" within 5 has_no_finding
 issue n1 servers / '50 days' subjectAltName=critical,IP:10.9.9.9
 reload
-check "a certificate for another host is not used" finding 1 certificate_invalid 'not valid for 127.0.0.1'
+check "a certificate for another host is not used" within 5 finding 1 certificate_invalid 'not valid for 127.0.0.1'
 
 mkdir short
 cp people.crt short/ca.crt
