@@ -316,8 +316,9 @@ extension Connection {
     /// How many bytes wait to be written.
     public var outputCount: Int { outgoing.count - written }
 
-    /// The size of the output buffer, which keeps written bytes for a while.
-    public var bufferedOutput: Int { outgoing.count }
+    /// The memory of the output buffer, which shrinks only once it is empty. The small one that an idle
+    /// connection keeps does not count.
+    public var bufferedOutput: Int { outgoing.isEmpty ? 0 : outgoing.capacity }
 
     /// Since when the client has accepted none of the output that waits; nil if none waits.
     public var stalledSince: Instant? { outputCount > 0 ? outputProgress : nil }

@@ -56,6 +56,7 @@ extension NodeLoop {
     ) {
         noteEnd(on: connection, head)
         dress(&head, for: connection)
+        server.limitUnsent(connection, to: Self.largeOutputInKernel)
         if server.beginStream(connection, head, length: length, isFinite: true, at: now) {
             bodies[connection] = LongBody(body)
         }
@@ -118,6 +119,10 @@ extension NodeLoop {
         guard body.waiting == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
         return !body.needsMemory || hasSpareResponseMemory
     }
+
+    /// Unsent bytes that the kernel takes of a large response. It would take megabytes, which count against a
+    /// container's memory but not against the budget.
+    static var largeOutputInKernel: Int32 { 256 << 10 }
 
     /// Bytes of a long body that may wait for a slow client.
     private static var streamBuffer: Int { 64 << 10 }

@@ -89,7 +89,10 @@ extension NodeLoop {
     }
 
     func answer(_ connection: ConnectionID, _ response: consuming Response) {
-        if response.body.count > LongBody.least { return stream(connection, response) }
+        if response.body.count > Self.largeOutputInKernel {
+            if response.body.count > LongBody.least { return stream(connection, response) }
+            server.limitUnsent(connection, to: Self.largeOutputInKernel)
+        }
         noteEnd(on: connection, response)
         dress(&response, for: connection)
         server.respond(to: connection, response, at: now, into: &inbound)
