@@ -75,7 +75,7 @@ check "none has seen the next write" eval "lacks poll hunter3 && lacks watch hun
 get -o /dev/null "${R[@]}" -X PUT "$a/kv/app/x" -d visible
 check "a watch with a sufficient token continues" within 5 has own-watch visible
 get -o /dev/null "${R[@]}" "$a/tasks" --json '{"kind":"later-task"}'
-check "and such a stream of tasks" within 5 has own-tasks later-task
+check "and such a stream of tasks" within 5 has own-tasks '"cause":"added"'
 same "and so does such a hold" true "$(get "${R[@]}" "$a/locks/own" | jq .held)"
 
 # Asks node 3 anonymously while it starts and cannot reach the others.
