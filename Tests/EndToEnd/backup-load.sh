@@ -24,9 +24,9 @@ done
 check "the log was cut" test "$(get "$(url 1)/raft" | jq .first_index)" -gt 50
 same "the incremental files have no gap" "" "$(sed -n '/have a gap/p' "$WORK/n1.log")"
 for restart in 1 2; do
+    put round "restart-$restart"
     end TERM 1
     serve
-    put round "restart-$restart"
     check "a restart writes another backup" within 30 holds "restart-$restart" 'kept/*.parley'
 done
 end KILL 1
