@@ -71,7 +71,8 @@ as "$bob" /leases/team%2Fx -X DELETE >/dev/null
 same "a removed user does not get the lock that it waited for" false "$(as "$root" /locks/shared | jq .held)"
 
 id=$(as "$bob" /kv -H 'Content-Type: application/x-ndjson' -d '{"key":"bob/a","value":"1"}' -o /dev/null -w '%header{parley-request-id}')
-check "a user may look up its own import" test "$(status_as "$bob" "/requests/$id")" != 403
+same "another user may not look up an import" 403 "$(status_as "$amy" "/requests/${id:?}")"
+check "its sender may" grep -qxE '200|202|404' <<<"$(status_as "$bob" "/requests/$id")"
 
 # A token ends with the login that it comes from.
 as "$root" /auth/users/zoe -X PUT --json '{"password":"correct horse"}' >/dev/null

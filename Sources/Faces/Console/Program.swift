@@ -18,7 +18,7 @@ package protocol LogsWarnings {
 
 package enum Program {
     /// Runs the command that this process was started with, and ends the process. If the exit code is a
-    /// verdict it is worked for also when nobody reads the output any more. With `node`, the command
+    /// verdict, the command continues even after its output is closed. With `node`, the command
     /// whose options are also environment variables, unknown variables are reported.
     package static func main(
         _ root: any ParsableCommand.Type, node: (any ParsableCommand.Type)? = nil, isVerdict: Bool = false

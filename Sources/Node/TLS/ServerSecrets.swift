@@ -174,7 +174,7 @@ public final class ServerSecrets: Sendable {
             return problem.kind != .revoked && !existing.contains(problem.kind) && hasPeers
         }
         if let added { throw TLSError(line: added.description) }
-        // The URL may be a guess that nobody uses, so it counts only if the current certificate covers it.
+        // The URL may be an unused guess, so it counts only if the current certificate covers it.
         if let host, !existing.contains(.outOfDate), old.identity.leaf.isValid(forHost: host),
             !identity.leaf.isValid(forHost: host)
         {

@@ -85,7 +85,7 @@ final class TrustPolicy: Sendable {
         }
     }
 
-    /// Whether the certificate's names are those of a node, whoever has issued it.
+    /// Whether the certificate's names are those of a node, regardless of its issuer.
     func hasNodeName(_ leaf: Certificate) -> Bool {
         guard !peerNames.isEmpty else { return Self.hasNodeUnit(leaf) }
         let names = leaf.subject(NID_commonName) + leaf.alternativeNames

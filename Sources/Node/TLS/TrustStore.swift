@@ -37,6 +37,8 @@ struct AuthorityBundle: Sendable, Equatable {
 ///
 /// Revocation is checked here, because `X509_V_FLAG_CRL_CHECK_ALL` rejects every certificate of an authority
 /// whose CRL is missing or past its next update, and the nodes would then reject each other.
+///
+/// It is never changed after `init`, and OpenSSL locks its store for lookups, so threads may share it.
 final class TrustStore: @unchecked Sendable {
     enum Purpose: String {
         case client = "ssl_client"

@@ -140,8 +140,8 @@ public struct Access: Sendable {
             }
     }
 
-    /// What somebody may do; nil if he is not known, or not any more. Commands are applied by the rules of
-    /// the agreed `level`; everything else goes by the newest.
+    /// A principal's permissions; nil if it is unknown or has expired. Commands are applied by the rules of
+    /// the agreed `level`; everything else uses the newest.
     public func permissions(
         of who: Principal, at time: WallTime, level: FormatLevel = .newest
     ) -> Permissions? {

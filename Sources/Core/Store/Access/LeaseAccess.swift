@@ -121,8 +121,8 @@ extension Keyspace {
         return needs
     }
 
-    /// The permissions to revoke a lease or shorten it. Everything under it ends with it, whoever attached
-    /// that.
+    /// The permissions to revoke a lease or shorten it. Everything under it ends with it, including what
+    /// other users attached.
     package func needsToEnd(lease id: String, by judge: Judge) -> [Need] {
         var needs = needs(to: .acquire, lease: id, by: judge)
         // There may be very many: the first that is forbidden is enough.

@@ -94,7 +94,7 @@ public struct ImportPlan: Sendable {
 public enum BatchOutcome: Sendable {
     /// It was applied (or refused) by the store.
     case outcome(Store.Outcome)
-    /// It did not get there, or nobody knows.
+    /// The command was not committed, or its outcome is unknown.
     case failed(ProblemCode)
 }
 

@@ -81,8 +81,8 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "A file with 32 hexadecimal digits (openssl rand -hex 16), the same on all nodes: by it they "
-                    + "know each other, and it seals their datagrams. (default: none)", valueName: "file"))
+                "A file with 32 hexadecimal digits (openssl rand -hex 16), the same on all nodes. It "
+                    + "authenticates them and encrypts their datagrams. (default: none)", valueName: "file"))
         var clusterKeyFile: String?
 
         @Option(

@@ -124,7 +124,7 @@ public struct PosixDisk: Disk, Sendable {
         }
     }
 
-    /// Makes a folder (`mkdir`) that other users cannot enter.
+    /// Creates a directory (`mkdir`) that other users cannot enter.
     public func createDirectory(_ path: String) throws(DiskError) {
         guard mkdir(path, FilePermissions.forDirectory(at: path)) != 0, errno != EEXIST else { return }
         throw DiskError(.create, path, code: errno)

@@ -44,7 +44,7 @@ extension NodeLoop {
         }
         let policy = datagramPolicy(at: inputs.level)
         datagrams.use(keyring.keys, policy)
-        // Without a leader nobody else would start the exchange.
+        // Without a leader nothing else would start the exchange.
         if policy.encrypts, policy.keys.isEmpty {
             for peer in roster.peers { keyring.compare(with: peer.name) }
         }

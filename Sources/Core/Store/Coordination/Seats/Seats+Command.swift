@@ -53,7 +53,7 @@ extension Keyspace {
         return .coordinated(.seat(.waiting(position: position)))
     }
 
-    /// Lets somebody in who may be let in. A lease that is created for it belongs to `user`.
+    /// Grants an eligible request. A lease that is created for it belongs to `user`.
     private mutating func grant(
         _ seat: SeatName, _ waiter: SeatWaiter, _ cause: SeatCause, user: String?
     ) -> SeatGrant {
