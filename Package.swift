@@ -2,7 +2,7 @@
 import PackageDescription
 
 // Imports point only downwards; the layers, from the vocabulary up, are explained in
-// Sources/Faces/parley/parley.docc. Checked by `--explicit-target-dependency-import-check error`.
+// .github/CONTRIBUTING.md. Checked by `--explicit-target-dependency-import-check error`.
 
 /// Settings of every target.
 let common: [SwiftSetting] = [
@@ -76,11 +76,11 @@ let package = Package(
         target("Core/Clocks", ["Primitives"], pure),
         target("Core/Links", ["Primitives"], pure),
         target("Core/Gossip", ["Primitives"], pure),
-        target("Core/Faults", ["Primitives"], pure),
+        target("Core/FaultInjection", ["Primitives"], pure),
         target("Core/JSON", ["Primitives"], pure),
         target("Core/HTTP", ["Primitives"], pure),
         target("Core/Consensus", ["Primitives"], pure),
-        target("Core/Findings", ["Primitives", "JSON"], pure),
+        target("Core/Diagnostics", ["Primitives", "JSON"], pure),
         target("Core/Store", ["Primitives", "CMemory"], pure),
         target("Core/WAL", ["Primitives", "Consensus"], pure),
 
@@ -88,75 +88,83 @@ let package = Package(
         target("Core/Replication", ["Primitives", "Consensus", "Store"], pure),
         target("Core/Wire", ["Primitives", "Clocks", "JSON", "Consensus", "Replication"], pure),
         target("Core/NodeCore", ["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], pure),
-        target("Core/WatchForms", ["Primitives", "JSON", "Store"], pure),
-        target("Core/Watches", ["Primitives", "JSON", "Store", "WatchForms"], pure),
+        target("Core/WatchProtocol", ["Primitives", "JSON", "Store"], pure),
+        target("Core/Watches", ["Primitives", "JSON", "Store", "WatchProtocol"], pure),
 
         // The outside world
-        target("Node/CPlatform"),
-        target("Node/Platform", ["Primitives", "CPlatform"]),
+        target("Server/CPlatform"),
+        target("Server/Platform", ["Primitives", "CPlatform"]),
         .systemLibrary(
-            name: "CCurl", path: "Sources/Node/CCurl", pkgConfig: "libcurl",
+            name: "CCurl", path: "Sources/Server/CCurl", pkgConfig: "libcurl",
             providers: [.apt(["libcurl4-openssl-dev"])]),
-        target("Node/Curl", ["Primitives", "CCurl"]),
+        target("Server/Curl", ["Primitives", "CCurl"]),
         .systemLibrary(
-            name: "COpenSSL", path: "Sources/Node/COpenSSL", pkgConfig: "openssl",
+            name: "COpenSSL", path: "Sources/Server/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"])]),
-        target("Node/TLS", ["Primitives", "Platform", "COpenSSL"]),
-        target("Node/Secrets", ["COpenSSL"]),
-        target("Node/Telemetry", ["Primitives", "Platform", log]),
+        target("Server/TLS", ["Primitives", "Platform", "COpenSSL"]),
+        target("Server/Cryptography", ["COpenSSL"]),
+        target("Server/Telemetry", ["Primitives", "Platform", log]),
 
         // Node
-        target("Node/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
-        target("Node/PeerTransport", ["Primitives", "Platform", "Curl"]),
+        target("Server/HTTPServer", ["Primitives", "HTTP", "Platform", "TLS"]),
+        target("Server/PeerTransport", ["Primitives", "Platform", "Curl"]),
+        target("Server/COpenAPI"),
+        target("Server/CWebUI", [], exclude: ["page", "monitoring"]),
         target(
-            "Node/NodeRuntime",
+            "Server/API",
+            [
+                "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
+                "COpenAPI",
+                "CWebUI", "WatchProtocol", "Store",
+            ], pure),
+        target(
+            "Server/NodeRuntime",
             [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
-                "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchForms",
-                "Watches", "Secrets",
-                "Clocks", "Links", "Gossip", "Faults", "Findings",
+                "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
+                "Watches", "Cryptography",
+                "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics",
             ]),
 
-        // Faces
-        target("Faces/COpenAPI"),
-        target("Faces/CPage", [], exclude: ["page", "monitoring"]),
+        // Client library and command line
+        target("Client/ParleyClient", ["Primitives", "JSON", "Curl"]),
+        target("CLI/CLISupport", ["Primitives", "JSON", "Platform", "ParleyClient", arguments]),
         target(
-            "Faces/API",
+            "CLI/Bench",
             [
-                "Primitives", "Clocks", "Faults", "Findings", "Gossip", "JSON", "HTTP", "Links", "COpenAPI",
-                "CPage", "WatchForms", "Store",
-            ], pure),
-        target("Faces/ParleyClient", ["Primitives", "JSON", "Curl"]),
-        target("Faces/Console", ["Primitives", "JSON", "Platform", "ParleyClient", arguments]),
-        target(
-            "Faces/Bench",
-            [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "COpenSSL",
+                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
+                "COpenSSL",
                 "TLS", arguments,
             ]),
         target(
-            "Faces/Commands",
-            ["Primitives", "Findings", "JSON", "Platform", "ParleyClient", "Console", "Bench", arguments],
+            "CLI/Commands",
+            [
+                "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
+                arguments,
+            ],
             common + cold),
         program(
-            "Faces/parley",
+            "CLI/parley",
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "Commands",
+                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
+                "Commands",
                 arguments, log, "NodeRuntime", "TLS",
             ]),
 
         // Laboratory: the same values under virtual time, and judges of what clients saw
-        target("Lab/Histories", ["Primitives", "JSON"], pure),
+        target("Verification/Linearizability", ["Primitives", "JSON"], pure),
         target(
-            "Lab/Simulator",
+            "Verification/Simulator",
             [
-                "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore", "Histories",
-                "WatchForms", "Watches",
+                "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
+                "Linearizability",
+                "WatchProtocol", "Watches",
             ], pure + lone),
         program(
-            "Lab/parley-lab",
+            "Verification/parley-lab",
             [
-                "Primitives", "JSON", "Platform", "ParleyClient", "Histories", "Simulator", "Console",
+                "Primitives", "JSON", "Platform", "ParleyClient", "Linearizability", "Simulator",
+                "CLISupport",
                 "Commands",
                 arguments,
             ]),
@@ -164,10 +172,10 @@ let package = Package(
         // Tests
         tests("Primitives", []),
         tests("Links"),
-        tests("Findings", ["JSON", "Primitives"]),
+        tests("Diagnostics", ["JSON", "Primitives"]),
         tests("Clocks"),
         tests("Gossip"),
-        tests("Faults"),
+        tests("FaultInjection"),
         tests("JSON"),
         tests("HTTP"),
         tests("Consensus", exclude: ["Scenarios"]),
@@ -180,34 +188,38 @@ let package = Package(
         tests("HTTPServer", ["HTTP", "Platform", "Primitives", "TLS", "Curl"]),
         tests("Curl", ["PeerTransport", "HTTPServer", "HTTP", "Platform", "Primitives"]),
         tests(
-            "API", ["Clocks", "Faults", "Gossip", "JSON", "HTTP", "Store", "WatchForms", "Primitives"]),
-        tests("Watches", ["WatchForms", "Store", "JSON", "Primitives"]),
+            "API",
+            ["Clocks", "FaultInjection", "Gossip", "JSON", "HTTP", "Store", "WatchProtocol", "Primitives"]),
+        tests("Watches", ["WatchProtocol", "Store", "JSON", "Primitives"]),
         tests("Telemetry", ["Platform", "Primitives", log]),
         tests(
             "ParleyClient",
             [
-                "parley", "Bench", "Commands", "Console", "NodeRuntime", "Telemetry", "Platform", "JSON",
+                "parley", "Bench", "Commands", "CLISupport", "NodeRuntime", "Telemetry", "Platform", "JSON",
                 "Primitives",
                 arguments,
             ]),
         tests(
             "parley-lab",
             [
-                "Commands", "Console", "Simulator", "Histories", "ParleyClient", "Platform", "JSON",
+                "Commands", "CLISupport", "Simulator", "Linearizability", "ParleyClient", "Platform", "JSON",
                 "Primitives",
             ]),
         tests(
             "NodeRuntime",
             [
-                "NodeCore", "API", "Clocks", "Consensus", "Faults", "Gossip", "HTTP", "HTTPServer", "Links",
-                "Platform", "Primitives", "Replication", "Secrets", "Store", "WAL", "WatchForms", "Watches",
+                "NodeCore", "API", "Clocks", "Consensus", "FaultInjection", "Gossip", "HTTP", "HTTPServer",
+                "Links",
+                "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
+                "Watches",
                 "Wire",
             ]),
-        tests("Histories", ["JSON", "Primitives"]),
+        tests("Linearizability", ["JSON", "Primitives"]),
         tests(
             "Simulator",
             [
-                "Histories", "NodeCore", "NodeRuntime", "Replication", "Wire", "WAL", "Store", "Consensus",
+                "Linearizability", "NodeCore", "NodeRuntime", "Replication", "Wire", "WAL", "Store",
+                "Consensus",
                 "Primitives",
             ], exclude: ["RecordedLog.txt"]),
         .testTarget(name: "TidyTests", swiftSettings: common + cold),

@@ -6,7 +6,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 
 @Suite struct `The record of requests` {
     private func asked(

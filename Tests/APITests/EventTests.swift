@@ -5,7 +5,7 @@ import HTTP
 import JSON
 import Primitives
 import Testing
-import WatchForms
+import WatchProtocol
 
 private struct Surprise: Error {}
 

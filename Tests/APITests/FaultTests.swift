@@ -1,5 +1,5 @@
 import API
-import Faults
+import FaultInjection
 import HTTP
 import JSON
 import Primitives

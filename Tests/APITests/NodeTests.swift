@@ -5,7 +5,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 
 @Suite struct `Answers about nodes` {
     private func status() -> NodeStatus {

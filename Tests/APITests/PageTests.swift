@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct `Page` {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../Sources/Faces/CPage/page").standardized
+        .appending(path: "../../Sources/Server/CWebUI/page").standardized
 
     private static func names() throws -> [String] {
         try FileManager.default.contentsOfDirectory(atPath: folder.path()).sorted()
@@ -72,7 +72,7 @@ import Testing
 
 @Suite struct `Files for monitoring` {
     private static let folder = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../Sources/Faces/CPage/monitoring").standardized
+        .appending(path: "../../Sources/Server/CWebUI/monitoring").standardized
 
     @Test(arguments: [("alerts.yaml", "application/yaml"), ("dashboard.json", "application/json")])
     func `are served as they stand in the repository`(_ name: String, _ type: String) throws {

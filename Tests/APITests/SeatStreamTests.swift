@@ -6,7 +6,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 
 /// What a request asks to be told.
 private func watch(_ target: String, _ fields: [String: String] = [:]) throws -> SeatWatch {

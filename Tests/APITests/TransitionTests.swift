@@ -6,7 +6,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 
 @Suite struct `Transitions and specifications` {
     private func ask(_ target: String, _ fields: [String: String] = [:]) throws -> TransitionPlan {

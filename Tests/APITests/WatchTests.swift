@@ -4,7 +4,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 
 /// What a request asks the watches for.
 private func watch(

@@ -5,5 +5,5 @@ set -euo pipefail
 runner=$(dirname "$0")/manual.sh
 SECURED=auth bash "$runner"
 # This page enables authentication itself.
-SECURED=tls bash "$runner" Sources/Faces/parley/parley.docc/Security.md
+SECURED=tls bash "$runner" Sources/Manual/Security.md
 SECURED=auth bash "$(dirname "$0")/examples.sh"

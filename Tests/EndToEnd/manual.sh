@@ -9,7 +9,7 @@
 SECURED=${SECURED:-}
 [ -z "$SECURED" ] || . "$(dirname "$0")/secured.sh"
 ROOT=$(cd "$(dirname "$0")/../.." && pwd)
-MANUAL=Sources/Faces/parley/parley.docc
+MANUAL=Sources/Manual
 PAGES=("$@")
 [ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Work,Messages,Running,Membership,Backups,Memory,TryingOut,Releases,Consistency,Trouble,Encryption}.md)
 [ $# -gt 0 ] || [ "$SECURED" = auth ] || PAGES+=("$MANUAL/Security.md")

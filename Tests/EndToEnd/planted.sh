@@ -4,7 +4,7 @@
 #
 #   Tests/EndToEnd/planted.sh [NAME...]     all bugs, or these
 #   SEEDS=2000 FROM=1 JOBS=2                how far to look, with how many processes
-#   TABLE=FILE                              keep the table, as in Sources/Lab/Simulator/Simulator.docc/PlantedBugs.md
+#   TABLE=FILE                              keep the table, as in Sources/Verification/Simulator/Simulator.docc/PlantedBugs.md
 #   PARLEY_PLANTED_BIN=FILE                 a build with -DPARLEY_PLANTED; built if not given
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -7,7 +7,7 @@ import Primitives
 import Store
 import Synchronization
 import Testing
-import WatchForms
+import WatchProtocol
 
 @testable import NodeRuntime
 

@@ -1,6 +1,6 @@
+import Cryptography
 import Links
 import Primitives
-import Secrets
 import Testing
 
 @testable import NodeRuntime

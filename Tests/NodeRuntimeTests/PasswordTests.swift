@@ -1,6 +1,6 @@
+import Cryptography
 import Platform
 import Primitives
-import Secrets
 import Store
 import Testing
 

@@ -3,7 +3,7 @@ import HTTPServer
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 
 @testable import NodeRuntime
 

@@ -5,7 +5,7 @@ import HTTPServer
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 import Watches
 
 @testable import NodeRuntime

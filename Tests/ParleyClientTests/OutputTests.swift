@@ -1,4 +1,4 @@
-import Console
+import CLISupport
 import Glibc
 import JSON
 import Platform

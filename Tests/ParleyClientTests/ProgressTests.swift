@@ -3,7 +3,7 @@ import Primitives
 import Synchronization
 import Testing
 
-@testable import Console
+@testable import CLISupport
 
 @Suite(.timeLimit(.minutes(1))) struct ProgressTests {
     private static let (kilo, mega) = (1 << 10, 1 << 20)

@@ -1,4 +1,4 @@
-import Histories
+import Linearizability
 import Primitives
 import Store
 import Testing

@@ -10,7 +10,7 @@ import Testing
 private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "CChecksum": ([], []), "CPlatform": ([], []), "CCurl": ([], []), "COpenAPI": ([], []),
-        "CPage": ([], []), "CMemory": ([], []), "COpenSSL": ([], []),
+        "CWebUI": ([], []), "CMemory": ([], []), "COpenSSL": ([], []),
     ],
     [
         "Primitives": (["CChecksum"], [])
@@ -19,17 +19,17 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "Clocks": (["Primitives"], []),
         "Links": (["Primitives"], []),
         "Gossip": (["Primitives"], []),
-        "Faults": (["Primitives"], []),
+        "FaultInjection": (["Primitives"], []),
         "JSON": (["Primitives"], []),
         "HTTP": (["Primitives"], []),
         "Consensus": (["Primitives"], []),
         "Store": (["Primitives", "CMemory"], []),
         "Platform": (["Primitives", "CPlatform"], ["Glibc", "Synchronization"]),
         "Curl": (["Primitives", "CCurl"], ["Glibc"]),
-        "Secrets": (["COpenSSL"], []),
+        "Cryptography": (["COpenSSL"], []),
     ],
     [
-        "Findings": (["Primitives", "JSON"], []),
+        "Diagnostics": (["Primitives", "JSON"], []),
         "TLS": (["Primitives", "Platform", "COpenSSL"], ["Glibc", "Synchronization"]),
     ],
     [
@@ -39,13 +39,13 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "PeerTransport": (["Primitives", "Platform", "Curl"], ["Synchronization"]),
         "Telemetry": (["Primitives", "Platform", "Logging"], ["Glibc", "Synchronization"]),
         "ParleyClient": (["Primitives", "JSON", "Curl"], ["Glibc", "Synchronization"]),
-        "WatchForms": (["Primitives", "JSON", "Store"], []),
+        "WatchProtocol": (["Primitives", "JSON", "Store"], []),
     ],
     [
-        "Watches": (["Primitives", "JSON", "Store", "WatchForms"], [])
+        "Watches": (["Primitives", "JSON", "Store", "WatchProtocol"], [])
     ],
     [
-        "Console": (
+        "CLISupport": (
             ["Primitives", "JSON", "Platform", "ParleyClient", "ArgumentParser"],
             ["Glibc", "Synchronization"]
         )
@@ -53,7 +53,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Bench": (
             [
-                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "Console", "COpenSSL",
+                "Primitives", "JSON", "Links", "Platform", "Telemetry", "ParleyClient", "CLISupport",
+                "COpenSSL",
                 "TLS", "ArgumentParser",
             ], ["Glibc", "Synchronization"]
         )
@@ -61,7 +62,7 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "Commands": (
             [
-                "Primitives", "Findings", "JSON", "Platform", "ParleyClient", "Console", "Bench",
+                "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
                 "ArgumentParser",
             ],
             ["Glibc", "Synchronization"]
@@ -70,21 +71,23 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "API": (
             [
-                "Primitives", "Clocks", "Faults", "Findings", "Gossip", "JSON", "HTTP", "Links", "Store",
-                "WatchForms", "COpenAPI", "CPage",
+                "Primitives", "Clocks", "FaultInjection", "Diagnostics", "Gossip", "JSON", "HTTP", "Links",
+                "Store",
+                "WatchProtocol", "COpenAPI", "CWebUI",
             ], []
         ),
         "Wire": (["Primitives", "Clocks", "JSON", "Consensus", "Replication"], []),
     ],
     [
         "NodeCore": (["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], []),
-        "Histories": (["Primitives", "JSON"], []),
+        "Linearizability": (["Primitives", "JSON"], []),
     ],
     [
         "Simulator": (
             [
-                "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore", "Histories",
-                "WatchForms", "Watches",
+                "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
+                "Linearizability",
+                "WatchProtocol", "Watches",
             ], []
         )
     ],
@@ -92,8 +95,8 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "NodeRuntime": (
             [
                 "Primitives", "JSON", "HTTP", "Consensus", "Store", "WAL", "Wire", "Replication", "NodeCore",
-                "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchForms",
-                "Watches", "Clocks", "Links", "Gossip", "Faults", "Findings", "Secrets",
+                "Platform", "Telemetry", "TLS", "HTTPServer", "Curl", "PeerTransport", "API", "WatchProtocol",
+                "Watches", "Clocks", "Links", "Gossip", "FaultInjection", "Diagnostics", "Cryptography",
             ], ["Glibc", "Synchronization"]
         )
     ],
@@ -101,13 +104,14 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
         "parley": (
             [
                 "Primitives", "JSON", "Links", "Platform", "Telemetry", "TLS", "NodeRuntime",
-                "ParleyClient", "Console",
+                "ParleyClient", "CLISupport",
                 "Commands", "ArgumentParser", "Logging",
             ], ["Glibc"]
         ),
         "parley-lab": (
             [
-                "Primitives", "JSON", "Platform", "ParleyClient", "Histories", "Simulator", "Console",
+                "Primitives", "JSON", "Platform", "ParleyClient", "Linearizability", "Simulator",
+                "CLISupport",
                 "Commands",
                 "ArgumentParser",
             ], ["Glibc", "Synchronization"]

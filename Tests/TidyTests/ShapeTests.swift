@@ -9,7 +9,7 @@ import Testing
     private static let everything =
         Repository.sources + Repository.tests + Repository.files(under: "docker")
         + Repository.files(under: "openapi")
-        + ["Package.swift", "README.md"].compactMap { path in
+        + ["Package.swift", "README.md", ".github/CONTRIBUTING.md"].compactMap { path in
             Repository.read(path).map { SourceFile(path: path, text: $0) }
         }
 
@@ -40,7 +40,7 @@ import Testing
 
     /// Lines that are longer for a reason.
     private static let wideFiles: [String: String] = [
-        "Sources/Faces/API/Help/Help.swift": "text as a terminal shows it"
+        "Sources/Server/API/Help/Help.swift": "text as a terminal shows it"
     ]
 
     @Test func `no line is longer than 110 columns`() {
@@ -174,16 +174,16 @@ import Testing
         "CPlatform": "a few C functions for what Swift can't import",
         "CCurl": "a module map and the variadic calls of libcurl",
         "COpenAPI": "one embedded document",
-        "CPage": "embedded files, each of which begins with what it is for",
+        "CWebUI": "embedded files, each of which begins with what it is for",
         "COpenSSL": "a module map and what OpenSSL has as macros",
-        "Secrets": "four functions of OpenSSL",
+        "Cryptography": "four functions of OpenSSL",
         "Primitives": "types without a design of their own",
         "Curl": "a thin layer over libcurl, explained in PeerTransport's document",
-        "WatchForms": "what can be watched and how it is written; explained in Watches's document",
+        "WatchProtocol": "what can be watched and how it is written; explained in Watches's document",
         "Telemetry": "metrics and log lines, each in a file of its own",
         "ParleyClient": "explained with the command line, in parley's document",
         "Bench": "explained with the command line, in parley's document",
-        "Console": "what a command line needs, a concern a file",
+        "CLISupport": "what a command line needs, a concern a file",
         "Commands": "each command explains itself; explained together in parley's document",
         "parley-lab": "its parts are explained in Simulator's and Histories's documents",
     ]

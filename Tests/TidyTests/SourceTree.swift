@@ -26,7 +26,7 @@ enum Repository {
 
     static let sources = files(under: "Sources")
     static let tests = files(under: "Tests")
-    static let targets = list("Sources").flatMap { list("Sources/\($0)") }.sorted()
+    static let targets = list("Sources").filter { $0 != "Manual" }.flatMap { list("Sources/\($0)") }.sorted()
 
     /// Every file below a folder, in the order of the paths.
     static func files(under folder: String) -> [SourceFile] {

@@ -7,7 +7,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 import Watches
 
 /// One client and all that it knows.

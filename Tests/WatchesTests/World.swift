@@ -5,7 +5,7 @@ import JSON
 import Primitives
 import Store
 import Testing
-import WatchForms
+import WatchProtocol
 import Watches
 
 /// What happened to one key.

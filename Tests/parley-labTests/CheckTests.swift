@@ -1,5 +1,5 @@
-import Histories
 import JSON
+import Linearizability
 import ParleyClient
 import Platform
 import Primitives

@@ -1,5 +1,5 @@
 import Commands
-import Histories
+import Linearizability
 import ParleyClient
 import Primitives
 import Testing

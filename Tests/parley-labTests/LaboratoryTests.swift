@@ -1,5 +1,5 @@
+import CLISupport
 import Commands
-import Console
 import Simulator
 import Testing
 

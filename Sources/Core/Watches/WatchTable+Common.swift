@@ -2,7 +2,7 @@
 
 public import Primitives
 public import Store
-import WatchForms
+import WatchProtocol
 
 extension WatchTable {
     /// Gives the streams what they are due: what is new, what those behind still lack, and signs of life. No

@@ -2,7 +2,7 @@
 
 public import Primitives
 public import Store
-public import WatchForms
+public import WatchProtocol
 
 extension WatchTable {
     /// Begins a stream, known to the owner by `token`, which no other open stream may have. There must be

@@ -3,7 +3,7 @@
 
 import Primitives
 import Store
-import WatchForms
+import WatchProtocol
 
 /// The items that a stream begins with, read piece by piece from the state of one moment.
 struct SnapshotReader: Sendable {

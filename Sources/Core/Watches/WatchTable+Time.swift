@@ -2,7 +2,7 @@
 
 import Primitives
 import Store
-import WatchForms
+import WatchProtocol
 
 extension WatchTable {
     /// Makes sure that a stream is looked at when it is due.

@@ -2,7 +2,7 @@
 
 public import Primitives
 import Store
-public import WatchForms
+public import WatchProtocol
 
 /// What the owner of the watches has to do, in this order.
 public enum WatchEffect: Sendable, Equatable {

@@ -3,7 +3,7 @@
 import JSON
 import Primitives
 import Store
-import WatchForms
+import WatchProtocol
 
 /// Some changes of one revision that belong together on one stream, each with the place of the range that it
 /// was found in.

@@ -1,0 +1,56 @@
+import ArgumentParser
+import CLISupport
+import Diagnostics
+import JSON
+import ParleyClient
+import Primitives
+
+/// Tells what is wrong.
+struct DoctorVerb: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "doctor",
+        abstract: "Tell what is wrong with the cluster, and what to do next.",
+        discussion: """
+            The first endpoint that answers asks all nodes, within two seconds and without a quorum. The \
+            worst comes first, each with its figures, what it does to clients, and a command to go on with. \
+            What could not be learnt is told at the end.
+
+            Exits with 1 if something is wrong, and with 0 if there are no more than notices. With --json \
+            the answer of GET /doctor.
+            """)
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let answer = try calling { () throws(ClientError) in try client.succeed(Call("GET", "/doctor")) }
+        guard let report = Report(parsing: answer.body) else {
+            throw CommandFailure(.failure, "the node's answer to GET /doctor makes no sense")
+        }
+        if connection.json { printAnswer(answer.body) } else { show(report) }
+        let wrong = report.findings.filter { $0.severity < .notice }
+        guard let worst = wrong.first else { return }
+        let codes = wrong.count == 1 ? "" : ", and \(wrong.count - 1) more"
+        throw CommandFailure(
+            .failure, "something is wrong: \(Terminal.printable(worst.code.rawBytes))\(codes)")
+    }
+
+    private func show(_ report: Report) {
+        if report.findings.isEmpty { Terminal.line("Nothing is wrong.") }
+        for finding in report.findings {
+            var facts = finding.since.map { ["since \($0)"] } ?? []
+            facts += finding.evidence.map { "\($0.name) \(text(of: $0.value))" }
+            let lines = [
+                "\(finding.severity.rawValue): \(finding.detail) (\(finding.code))", "    \(finding.effect)",
+                facts.isEmpty ? nil : "    \(facts.joined(separator: ", "))", "    $ \(finding.next)", "",
+            ]
+            // Names and reasons are those of clients.
+            for line in lines.compactMap({ $0 }) { Terminal.line(Terminal.printable(line.rawBytes)) }
+        }
+        for text in report.unknown { Terminal.line("not known: \(Terminal.printable(text.rawBytes))") }
+    }
+
+    private func text(of value: JSONValue) -> String {
+        value.string ?? String(decoding: value.serialized(), as: UTF8.self)
+    }
+}

@@ -1,0 +1,143 @@
+// A membership that lasts for as long as this program runs, and survives the death of any node: its lease is
+// renewed, and the next assignment asked for, at whichever node answers.
+
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+import Primitives
+
+/// A member of a group that this program is.
+struct GroupMembership: ~Copyable {
+    private let path: String
+    private let worker: String
+    private let lease: String
+    private let timeToLive: Instant.Span
+    private let signals: SignalSource
+    private var client: ClusterClient<CurlTransport>
+    /// That of the last assignment that it has printed.
+    private var generation: UInt64 = 0
+    /// When it asked to renew its lease, and that was done.
+    private var renewed: Instant
+    /// When it last asked what it owns, and was told.
+    private var looked: Instant
+    /// For how long it may go on with what it is to give up, perhaps since right after it looked.
+    private var revocation = Instant.Span.zero
+    /// Whether another process has taken over the name.
+    private var isFenced = false
+
+    /// Joins, prints what the member owns, and keeps the membership.
+    static func run(_ call: Call, path: String, worker: String, _ connection: ClientOptions) throws {
+        let signals = try system("cannot take signals") { () throws(SystemError) in
+            try SignalSource([.terminate, .interrupt, .hangUp])
+        }
+        var client = try connection.client()
+        if let lease = try lease(of: worker, in: path, &client) {
+            var rival = Rival(name: worker, lease: lease)
+            while try rival.isThere(&client) {
+                usleep(UInt32(Rival.pause.microseconds))
+                if let signal = signals.next() { throw ExitCode(128 + signal.number) }
+            }
+        }
+        let asked = Clock.now()
+        // With the key a retry gets the first response, so 200 means that the member is another process.
+        var call = call
+        let key = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+        call.fields.append(("Idempotency-Key", key))
+        let answer = try calling { [call] () throws(ClientError) in try client.succeed(call) }
+        guard answer.status == 201 else {
+            throw CommandFailure(.notHad, "another process has the name \(worker)")
+        }
+        guard let json = try? JSONValue(parsing: answer.body), let lease = json.text("lease"),
+            let milliseconds = json.number("ttl_ms")
+        else { throw CommandFailure(.failure, "the answer makes no sense") }
+        var membership = GroupMembership(
+            path, worker, lease, .milliseconds(Int(milliseconds)), since: asked, signals,
+            ClusterClient(endpoints: client.endpoints, timeout: client.timeout, carrier: CurlTransport()))
+        let first = try calling { () throws(ClientError) in try membership.look(wait: nil) }
+        try membership.keep(first)
+    }
+
+    /// The lease of a member that has this name already.
+    private static func lease(
+        of worker: String, in path: String, _ client: inout ClusterClient<CurlTransport>
+    ) throws(CommandFailure) -> String? {
+        let answer = try calling { () throws(ClientError) in try client.perform(Call("GET", path)) }
+        guard answer.status == 200 else { return nil }
+        let json = try calling { () throws(ClientError) in try answer.json() }
+        return json.items("members")?.first { $0.text("worker") == worker }?.text("lease")
+    }
+
+    private init(
+        _ path: String, _ worker: String, _ lease: String, _ timeToLive: Instant.Span,
+        since asked: Instant, _ signals: consuming SignalSource, _ client: ClusterClient<CurlTransport>
+    ) {
+        (self.path, self.worker, self.lease, self.timeToLive) = (path, worker, lease, timeToLive)
+        (renewed, looked) = (asked, asked)
+        self.signals = signals
+        self.client = client
+    }
+
+    /// Prints each new assignment until the program is interrupted, and leaves then. Throws when the
+    /// membership has ended, or may have.
+    private mutating func keep(_ first: [UInt8]?) throws {
+        var news = first
+        var outage = OutageReporter()
+        while !isFenced, signals.next() == nil {
+            // When nobody reads any more, whoever worked on the partitions is gone. When the news can't be
+            // written for another reason they may still work, and the member's time runs out.
+            if let line = news, try !Terminal.offer(withLineEnd(line)) { break }
+            news = nil
+            do throws(ClientError) {
+                let now = Clock.now()
+                if now >= renewed + .milliseconds(Int(timeToLive.milliseconds / 3)) {
+                    _ = try client.renew(lease: lease)
+                    renewed = now
+                }
+                // Short enough to handle signals in between, and for one endpoint's share of the timeout.
+                let share = client.timeout.milliseconds / Int64(client.endpoints.count)
+                news = try look(wait: max(1, min(share / 2, 1_000)))
+                outage.succeeded()
+            } catch {
+                if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
+                // It may have been told to give something up right after it looked.
+                guard Clock.now() < min(renewed + timeToLive, looked + revocation) else {
+                    throw CommandFailure(error)
+                }
+                outage.failed(error)
+                usleep(50_000)
+            }
+        }
+        guard !isFenced else {
+            throw CommandFailure(.notFound, "another process has joined as \(worker): all work has to stop")
+        }
+        // Leaving by name could remove a successor.
+        _ = try calling { () throws(ClientError) in try client.revoke(lease: lease) }
+    }
+
+    /// Asks what it owns; nil if that is nothing new. With a wait, in milliseconds, it is answered as soon
+    /// as that changes.
+    private mutating func look(wait: Int64?) throws(ClientError) -> [UInt8]? {
+        let asked = Clock.now()
+        let call = Call(
+            "GET", path + "/assignment",
+            query: [("worker", worker), ("after", "\(generation)")]
+                + (wait.map { [("wait", "\($0)ms")] } ?? []))
+        let answer = try client.succeed(call)
+        guard let json = try? JSONValue(parsing: answer.body), let next = json.number("generation"),
+            let revocation = json.number("revocation_ms")
+        else { return nil }
+        // Older nodes do not name the lease, and never replace a member.
+        isFenced = json.text("lease").map { $0 != lease } ?? false
+        guard !isFenced else { return nil }
+        looked = asked
+        self.revocation = .milliseconds(Int(revocation))
+        // Leaves time for another node to be asked before all work has to stop.
+        client.timeout = .milliseconds(Int(min(timeToLive.milliseconds, Int64(revocation)) / 3))
+        guard next > generation else { return nil }
+        generation = next
+        return answer.body
+    }
+}

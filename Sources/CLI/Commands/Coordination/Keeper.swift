@@ -1,0 +1,134 @@
+import CLISupport
+import Glibc
+import ParleyClient
+import Platform
+import Primitives
+
+/// Keeps something that ends unless it is renewed, for as long as this program runs, or a command of it: by
+/// whichever node answers. It is given up before it may have ended.
+struct Keeper: ~Copyable {
+    enum End {
+        /// The command ended, with this code as a shell tells it.
+        case ended(Int32)
+        /// What was kept was lost, and the command was stopped.
+        case lost
+    }
+
+    var client: ClusterClient<CurlTransport>
+    private let timeToLive: Instant.Span
+    private let signals: SignalSource
+    private var poller: Poller
+    private var renewAt = Instant.zero
+    /// Why the last renewal failed, if it did.
+    private var lastFailure: String?
+    private var outage = OutageReporter()
+    /// Until when it is certain that it has not ended.
+    private(set) var safeUntil = Instant.zero
+
+    private var interval: Instant.Span { min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(3)) }
+
+    /// From here on signals are heard by this alone.
+    init(_ client: ClusterClient<CurlTransport>, timeToLive: Instant.Span) throws(CommandFailure) {
+        let signals = try system("cannot take signals") { () throws(SystemError) in
+            try SignalSource([.terminate, .interrupt, .hangUp, .childEnded])
+        }
+        let poller = try system("cannot wait") { () throws(SystemError) in try Poller() }
+        try system("cannot wait for signals") { () throws(SystemError) in
+            try poller.add(signals.descriptor, token: 1, for: .read)
+        }
+        self.signals = signals
+        self.poller = poller
+        self.client = client
+        self.timeToLive = timeToLive
+    }
+
+    /// It was asked for at this time, and is had. If that is urgent, since a command depends on it, renewals
+    /// leave time for other nodes to be tried before it ends.
+    mutating func begin(since asked: Instant, isUrgent: Bool = true) {
+        renewed(at: asked)
+        guard isUrgent else { return }
+        client = ClusterClient(endpoints: client.endpoints, timeout: interval, carrier: CurlTransport())
+    }
+
+    private mutating func renewed(at asked: Instant) {
+        safeUntil = asked + timeToLive
+        renewAt = asked + interval
+    }
+
+    /// Renews if it is time to, or `isDue`. Throws when it was refused, or may have ended meanwhile.
+    mutating func keep(
+        isDue: Bool = false,
+        _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
+    ) throws(CommandFailure) {
+        let asked = Clock.now()
+        guard isDue || asked >= renewAt else { return }
+        // Whoever stood still for so long, as a suspended machine does, stops before it asks.
+        guard asked < safeUntil else {
+            throw CommandFailure(
+                .unavailable, "it was not renewed in time: \(lastFailure ?? "this program stood still")")
+        }
+        do throws(ClientError) {
+            try renew(&client)
+            outage.succeeded()
+            lastFailure = nil
+            renewed(at: asked)
+        } catch {
+            if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
+            let now = Clock.now()
+            guard !isDue, now < safeUntil else { throw CommandFailure(error) }
+            outage.failed(error)
+            lastFailure = CommandFailure(error).message
+            renewAt = min(now + .milliseconds(200), safeUntil)
+        }
+    }
+
+    /// The signal that asks this program to end, if one came.
+    func stopSignal() -> Int32? {
+        while let signal = signals.next() { if signal != .childEnded { return signal.number } }
+        return nil
+    }
+
+    /// Waits for a signal, or until then.
+    mutating func pause(until instant: Instant) {
+        var ready: [Poller.Ready] = []
+        poller.wait(until: instant, into: &ready)
+    }
+
+    /// Waits for a signal, or until it is time to renew.
+    mutating func pause() { pause(until: min(renewAt, safeUntil)) }
+
+    /// Runs a command while what is called `name` is kept.
+    mutating func run(
+        _ words: [String], environment: ChildEnvironment, grace: Instant.Span,
+        guardian: Guardian,
+        keeping name: String,
+        _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
+    ) -> End {
+        // On a terminal it stays in the group that the terminal's keys reach, together with this program.
+        let isOnTerminal = isatty(STDIN_FILENO) == 1
+        var command: StartedCommand
+        do throws(SystemError) {
+            command = try StartedCommand(
+                words, environment: environment, hasOwnGroup: !isOnTerminal, guardian: guardian)
+        } catch {
+            Terminal.write("parley: \(words[0]): \(error)\n", to: STDERR_FILENO)
+            return .ended(error.shellCode)
+        }
+        while true {
+            if command.isStopping { pause(until: command.killAt) } else { pause() }
+            while let signal = signals.next() {
+                guard signal != .childEnded else { continue }
+                // The terminal's own signals have reached the command already.
+                command.pass(signal.number, wasHeard: isOnTerminal && signal == .interrupt)
+            }
+            if let ending = command.look() { return command.isStopping ? .lost : .ended(ending.shellCode) }
+            if command.isStopping { continue }
+            do throws(CommandFailure) {
+                try keep(renew)
+            } catch {
+                Terminal.write("parley: \(name) was lost: \(error.message)\n", to: STDERR_FILENO)
+                command.stop(after: grace)
+            }
+        }
+    }
+}

@@ -1,0 +1,166 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Primitives
+
+/// Under which lease a key is put.
+struct KeyLeaseOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The key ends after this time unless it is put again.", valueName: "time"))
+    var ttl: TimeSpan?
+    @Option(help: ArgumentHelp("The key ends with this lease.", valueName: "id")) var lease: String?
+    @Flag(help: "The key stays under the lease that it is under.") var keepLease = false
+
+    var choice: KeyLease? {
+        if let ttl { return .own(ttl.span) }
+        if let lease { return .existing(lease) }
+        return keepLease ? .kept : nil
+    }
+
+    func check() throws {
+        guard [ttl != nil, lease != nil, keepLease].count(where: \.self) < 2 else {
+            throw ValidationError("--ttl, --lease and --keep-lease exclude each other")
+        }
+    }
+}
+
+/// What can be done with leases.
+struct LeaseCommands: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "lease",
+        abstract: "Rights that end unless they are renewed, and keys that end with them.",
+        discussion: """
+            parley lease grant --ttl 30s --id web1
+              parley put alive/web1 --lease web1 up
+              parley lease renew web1
+              parley lease hold --ttl 10s --put services/web/a=10.0.0.7:80 -- ./service
+
+            Exits with 3 if there is no such lease, and with 5 if the cluster is unavailable \
+            or the outcome is unknown.
+            """,
+        subcommands: [
+            LeaseGrant.self, LeaseRenew.self, LeaseRevoke.self, LeaseList.self, LeaseShow.self,
+            LeaseHold.self,
+        ])
+}
+
+/// What a new lease takes.
+struct LeaseWishOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("How long it lasts unless it is renewed, 1s to 24h.", valueName: "time"))
+    var ttl: TimeSpan
+    @Option(help: ArgumentHelp("Its id; without this it is given one.", valueName: "id")) var id: String?
+    @Option(help: ArgumentHelp("What it is called.", valueName: "text")) var name: String?
+    @Flag(help: "Its keys stay when it ends, under no lease.") var releaseKeys = false
+
+    var wish: LeaseWish { LeaseWish(timeToLive: ttl.span, id: id, name: name, releasesKeys: releaseKeys) }
+}
+
+/// Asks for a lease.
+struct LeaseGrant: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "grant", abstract: "Ask for a new lease, and print its id.")
+
+    @OptionGroup var options: LeaseWishOptions
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let lease = try calling { () throws(ClientError) in try client.grant(options.wish) }
+        if connection.json { return printAnswer(lease.body) }
+        Terminal.line(Terminal.printable(lease.id.rawBytes))
+    }
+}
+
+/// Starts a lease's time again.
+struct LeaseRenew: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "renew", abstract: "Start a lease's time again.")
+
+    @Argument(help: "The lease.") var id: String
+    @Option(help: ArgumentHelp("From now on it lasts so long.", valueName: "time")) var ttl: TimeSpan?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let lease = try calling { () throws(ClientError) in try client.renew(lease: id, timeToLive: ttl?.span)
+        }
+        if connection.json { return printAnswer(lease.body) }
+        Terminal.line("renewed for \(TimeSpan(lease.timeToLive).defaultValueDescription)")
+    }
+}
+
+/// Ends a lease.
+struct LeaseRevoke: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revoke", abstract: "End a lease now, and its keys with it.")
+
+    @Argument(help: "The lease.") var id: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let ended = try calling { () throws(ClientError) in try client.revoke(lease: id) }
+        if connection.json { return printAnswer(ended.body) }
+        Terminal.line("ended with \(ended.keys) \(ended.keys == 1 ? "key" : "keys")")
+    }
+}
+
+/// Lists leases.
+struct LeaseList: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List leases by their ids.",
+        discussion: "With --json, one JSON object for each page.")
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        var cursor: String?
+        var rows = [["LEASE", "TTL", "LEFT", "NAME"]]
+        repeat {
+            let page = try calling { () throws(ClientError) in
+                try client.leases(limit: 1_000, cursor: cursor)
+            }
+            cursor = page.leases.isEmpty ? nil : page.next
+            if connection.json { printAnswer(page.body) }
+            for lease in page.leases {
+                rows.append([
+                    Terminal.printable(lease.id.rawBytes), text(lease.timeToLive),
+                    lease.remaining.map(text) ?? "-",
+                    Terminal.printable(Array((lease.json.text("name") ?? "").utf8)),
+                ])
+            }
+        } while cursor != nil
+        if !connection.json { Terminal.write(Terminal.table(rows), to: STDOUT_FILENO) }
+    }
+
+    private func text(_ span: Instant.Span) -> String { TimeSpan(span).defaultValueDescription }
+}
+
+/// Shows a lease.
+struct LeaseShow: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show a lease and the keys under it.")
+
+    @Argument(help: "The lease.") var id: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let lease = try calling { () throws(ClientError) in try client.lease(id) }
+        if connection.json { return printAnswer(lease.body) }
+        var rows = [["lease", Terminal.printable(lease.id.rawBytes)]]
+        rows.append(["ttl", TimeSpan(lease.timeToLive).defaultValueDescription])
+        if let left = lease.remaining { rows.append(["left", TimeSpan(left).defaultValueDescription]) }
+        for name in ["name", "meta", "on_expire", "granted_at"] {
+            if let text = lease.json.text(name) { rows.append([name, Terminal.printable(text.rawBytes)]) }
+        }
+        for key in lease.json.items("keys") ?? [] {
+            rows.append([
+                "key", Terminal.printable(key.string.map(\.rawBytes) ?? key.bytes("key") ?? []),
+            ])
+        }
+        Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
+    }
+}

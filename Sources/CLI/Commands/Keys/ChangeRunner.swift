@@ -1,0 +1,61 @@
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+
+/// Runs a command for each change that a watch tells.
+struct ChangeRunner {
+    private let words: [String]
+    private let endpoints: [Endpoint]
+    private let guardian: Guardian
+
+    init(_ words: [String], endpoints: [Endpoint]) throws(CommandFailure) {
+        (self.words, self.endpoints) = (words, endpoints)
+        guardian = try startGuardian()
+    }
+
+    /// Runs it for each change of a line, one after the other.
+    func run(_ line: JSONValue) {
+        for item in line.items("items") ?? [] { run("item", item, item.number("revision") ?? 0) }
+        for event in line.items("events") ?? [] {
+            run(event.text("type") ?? "", event, line.number("revision") ?? 0)
+        }
+    }
+
+    private func run(_ event: String, _ change: JSONValue, _ revision: UInt64) {
+        let key = String(standingFor: change.bytes("key") ?? [])
+        let variables = [("PARLEY_EVENT", event), ("PARLEY_KEY", key), ("PARLEY_REVISION", "\(revision)")]
+        var problem: String?
+        do throws(SystemError) {
+            let ending = try run(
+                ChildEnvironment(variables, endpoints: endpoints), input: change.bytes("value") ?? [])
+            if ending != .exited(0) { problem = ending?.description }
+        } catch { problem = "\(error)" }
+        guard let problem else { return }
+        Terminal.write("parley: revision \(revision): \(words[0]) \(problem)\n", to: STDERR_FILENO)
+    }
+
+    private func run(
+        _ environment: ChildEnvironment, input: [UInt8]
+    ) throws(SystemError) -> Ending? {
+        var (command, end) = try start(environment)
+        // Not all that is written need be read.
+        try? Terminal.writeAll(input, to: end)
+        close(end)
+        return command.look(waits: true)
+    }
+
+    /// The command, and where its standard input is written to.
+    private func start(
+        _ environment: ChildEnvironment
+    ) throws(SystemError) -> (StartedCommand, Int32) {
+        let pipe = try Pipe.make()
+        let end = pipe.reading.number
+        // On a terminal it hears the same keys as this program.
+        let command = try StartedCommand(
+            words, environment: environment, hasOwnGroup: isatty(STDIN_FILENO) == 0, guardian: guardian
+        ) { actions in posix_spawn_file_actions_adddup2(&actions, end, STDIN_FILENO) }
+        return (command, pipe.keepWriting())
+    }
+}

@@ -1,0 +1,164 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+import Primitives
+
+/// Stores the keys and values of a file.
+struct Import: ParsableCommand, TakesBytes {
+    static let configuration = CommandConfiguration(
+        abstract: "Store the keys and values of a file.",
+        discussion: """
+              parley import backup.ndjson
+              gunzip <backup.ndjson.gz | parley import -
+
+            One JSON object on each line, as export writes them: key and value, or key_b64 and value_b64 for \
+            bytes that are no text. With ttl_ms, or remaining_ms, a key ends after that time unless it is \
+            put again. Empty lines mean nothing.
+
+            A line that can't be stored is told with its number and does not stop the others: then this \
+            exits with 1. It may be done again.
+            """)
+
+    @Argument(help: "The file; - for standard input.") var file: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        let name = file == "-" ? "standard input" : Terminal.printable(file.rawBytes)
+        var run = ImportRun(client: try connection.client())
+        if file == "-" {
+            try run.read(STDIN_FILENO, name)
+        } else {
+            let purpose = "cannot read \(name)"
+            let input = try system(purpose) { () throws(SystemError) in try openInput(file) }
+            try run.read(input.number, name)
+        }
+        if connection.json {
+            printAnswer(
+                Array("{\"lines\":\(run.lines),\"stored\":\(run.stored),\"failed\":\(run.failed)}".utf8))
+        } else {
+            Terminal.line("\(run.stored) of \(run.lines) lines stored")
+        }
+        guard run.failed == 0 else {
+            throw CommandFailure(
+                .failure, "\(run.failed) \(run.failed == 1 ? "line" : "lines") of \(name) failed")
+        }
+    }
+}
+
+/// Sends lines in groups, at whichever node answers, and those of keys with a lease one by one: the cluster
+/// takes each of them as a command of its own.
+private struct ImportRun {
+    /// A group has no more bytes than about this.
+    private static let groupBytes = 256 << 10
+    /// Longer than the line of any value that can be stored.
+    private static let lineBytes = 16 << 20
+    /// So many failures are told one by one.
+    private static let tellAtMost = 20
+    /// For how long a cluster that does not answer is asked again.
+    private static let patience = Instant.Span.seconds(30)
+
+    var client: ClusterClient<CurlTransport>
+    /// How many lines there were that are not empty.
+    private(set) var lines = 0
+    private(set) var stored = 0
+    private(set) var failed = 0
+    private var group: [UInt8] = []
+    private var numbers: [Int] = []
+    /// Bytes of the lines that were dealt with, and of all if that is known.
+    private var (done, total): (Int, Int?) = (0, nil)
+    private var progress = Progress()
+
+    init(client: ClusterClient<CurlTransport>) { self.client = client }
+
+    mutating func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) {
+        var splitter = LineSplitter(limit: Self.lineBytes)
+        var chunk = [UInt8](repeating: 0, count: 1 << 20)
+        var number = 0
+        var isFirst = true
+        var status = stat()
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG { total = Int(status.st_size) }
+        defer { progress.end() }
+        while true {
+            let count = try system("cannot read \(name)") { () throws(SystemError) in
+                try attempt("read") { Glibc.read(descriptor, &chunk, chunk.count) }
+            }
+            var found = splitter.add(chunk[..<count])
+            if count == 0 { found = [splitter.finish()] }
+            for line in found {
+                number += 1
+                try add(isFirst ? try withoutMark(line, name) : line, number)
+                isFirst = false
+            }
+            if count == 0 { break }
+        }
+        try send()
+    }
+
+    private mutating func add(_ line: [UInt8], _ number: Int) throws(CommandFailure) {
+        if line.allSatisfy({ $0 == 32 || $0 == 9 || $0 == 13 }) { return }
+        lines += 1
+        guard line.count < Self.lineBytes else { return fail(number, "it is longer than any key and value") }
+        // The same key may come again further on, and the last one counts.
+        let isAlone = isLeased(line)
+        if isAlone || group.count + line.count > Self.groupBytes { try send() }
+        group += line + [10]
+        numbers.append(number)
+        if isAlone { try send() }
+    }
+
+    /// Whether a key ends by itself. What is no JSON is left to the node, which says what is wrong.
+    private func isLeased(_ line: [UInt8]) -> Bool {
+        do throws(JSONError) {
+            var reader = try JSONReader(line)
+            try reader.beginObject()
+            while let name = try reader.nextName() {
+                if ["ttl_ms", "remaining_ms", "lease"].contains(name) { return true }
+                try reader.skip()
+            }
+        } catch {}
+        return false
+    }
+
+    private mutating func fail(_ line: Int, _ reason: String) {
+        failed += 1
+        guard failed <= Self.tellAtMost else { return }
+        let rest = failed == Self.tellAtMost ? "; further ones are only counted" : ""
+        Terminal.write("parley: line \(line): \(reason)\(rest)\n", to: STDERR_FILENO)
+    }
+
+    // MARK: Sending
+
+    private mutating func send() throws(CommandFailure) {
+        guard !group.isEmpty else { return }
+        defer { (group, numbers) = ([], []) }
+        let key = "import-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
+        let report = try insist(key)
+        done += group.count
+        stored += report.applied
+        for failure in report.failures where 1...numbers.count ~= failure.line {
+            fail(numbers[failure.line - 1], failure.reason)
+        }
+    }
+
+    /// Sends the group, again and again until a node can answer.
+    private mutating func insist(_ key: String) throws(CommandFailure) -> ImportReport {
+        let end = Clock.now() + Self.patience
+        while true {
+            progress.show("imported", done, of: total)
+            do throws(ClientError) {
+                return try client.store(lines: group, count: numbers.count, key: key)
+            } catch {
+                if case .refused = error { throw CommandFailure(error) }
+                guard Clock.now() < end else {
+                    let failure = CommandFailure(error)
+                    throw CommandFailure(
+                        failure.code, "\(stored) lines were stored, then: \(failure.message)")
+                }
+                usleep(200_000)
+            }
+        }
+    }
+}

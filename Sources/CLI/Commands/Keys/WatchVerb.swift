@@ -1,0 +1,108 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Primitives
+
+/// Shows changes as they happen.
+struct Watch: ParsableCommand, TakesBytes {
+    static let configuration = CommandConfiguration(
+        abstract: "Show changes as they happen, or run a command at each.",
+        discussion: """
+            One line for each change: its revision, put or delete, the key and the value, \
+            with tabs between them, and control characters and bytes that are no text as \
+            escapes. With --json, the lines of GET /watch as they come.
+
+              parley watch --prefix config/
+              parley watch --key config/db --from 42 --max 1
+              parley watch --prefix config/ -- sh -c 'echo "$PARLEY_KEY" && ./reload'
+
+            A command is run for one change after the other. It gets the value on its standard input, and \
+            PARLEY_EVENT (put, delete or item), PARLEY_KEY and PARLEY_REVISION in its environment. If it \
+            fails that is said, and the next change comes.
+
+            When a node fails, the next endpoint goes on where it stopped: nothing is left \
+            out, and only the changes of a revision that was interrupted come twice. It \
+            reconnects until it is stopped, and says so on standard error. Ends with 1 if \
+            what comes next was compacted, and with 5 if no node answers at its start.
+            """)
+
+    @Option(help: "One key.") var key: String?
+    @Option(help: ArgumentHelp("Only keys that begin with this.", valueName: "text")) var prefix: String?
+    @Option(help: ArgumentHelp("Begin with this revision.", valueName: "revision")) var from: UInt64?
+    @Flag(help: "Begin with the present items.") var snapshot = false
+    @Option(help: ArgumentHelp("Only puts, or only deletions.", valueName: "put|delete")) var only: String?
+    @Flag(help: "Leave out the values.") var keys = false
+    @Flag(help: "Tell what was there before.") var prev = false
+    @Option(help: ArgumentHelp("End after so many revisions.", valueName: "number")) var max: Int?
+    @Argument(parsing: .postTerminator, help: "What to run at each change, after --.")
+    var command: [String] = []
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func validate() throws {
+        guard key == nil || prefix == nil else {
+            throw ValidationError("--key and --prefix exclude each other")
+        }
+        guard from == nil || !snapshot else {
+            throw ValidationError("--from and --snapshot exclude each other")
+        }
+        if let from, from < 1 { throw ValidationError("--from 0: revisions begin with 1") }
+        if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
+        if let only, only != "put", only != "delete" {
+            throw ValidationError("--only \(only): it is put or delete")
+        }
+    }
+
+    func run() throws {
+        var client = try connection.client()
+        var begin = from
+        if begin == nil, !snapshot {
+            let now = try calling { () throws(ClientError) in try client.revision() }
+            begin = now + 1
+        }
+        let stream = ChangeStream(
+            query, from: begin, endpoints: client.endpoints, timeout: client.timeout)
+        stream.isEstablished = from == nil && !snapshot
+        let runner = command.isEmpty ? nil : try ChangeRunner(command, endpoints: client.endpoints)
+        var left = max ?? .max
+        try calling { () throws(ClientError) in
+            try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
+                if let runner { runner.run(line.json) } else { show(line) }
+                if line.json["events"] != nil, line.json["more"] == nil { left -= 1 }
+                return left > 0
+            }
+        }
+    }
+
+    private var query: [(name: String, value: String?)] {
+        var query: [(name: String, value: String?)] = []
+        if let key { query.append(("key", key)) } else { query.append(("prefix", prefix ?? "")) }
+        if let only { query.append(("only", only)) }
+        if keys { query.append(("keys", nil)) }
+        if prev { query.append(("prev", nil)) }
+        return query
+    }
+
+    private func show(_ line: ChangeStream.Line) {
+        if connection.json { return Terminal.write(line.bytes + [10]) }
+        var text = ""
+        let revision = line.json.number("revision") ?? 0
+        for item in line.json["items"]?.elements ?? [] {
+            text += "\(item.number("revision") ?? 0)\titem\(row(item))\n"
+        }
+        for event in line.json["events"]?.elements ?? [] {
+            text += "\(revision)\t\(event.text("type") ?? "?")\(row(event))"
+            if prev, let before = event["prev"] { text += "\tbefore: \(value(before) ?? "")" }
+            text += "\n"
+        }
+        if !text.isEmpty { Terminal.write(text, to: STDOUT_FILENO) }
+    }
+
+    private func row(_ item: JSONValue) -> String {
+        let key = item.bytes("key").map { Terminal.printable($0) } ?? "?"
+        return "\t" + key + (value(item).map { "\t" + $0 } ?? "")
+    }
+
+    private func value(_ item: JSONValue) -> String? { item.bytes("value").map { Terminal.printable($0) } }
+}

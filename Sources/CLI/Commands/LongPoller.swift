@@ -1,0 +1,73 @@
+import CLISupport
+import Glibc
+import ParleyClient
+import Primitives
+
+/// Repeats long polls for a command that runs until it is stopped. Each poll goes to one node and may take
+/// its full time there; after a failure the next node is asked.
+struct LongPoller {
+    /// How long a node holds one poll. A node that stays silent for `--timeout` beyond that has failed.
+    static let wait = Instant.Span.seconds(5)
+    /// The same as a query parameter.
+    static let waitParameter = "\(wait.milliseconds)ms"
+
+    private let transport = CurlTransport()
+    private let timeout: Instant.Span
+    private var reconnection: Reconnection
+    /// One client for each node, which remembers that node's `Retry-After`.
+    private var clients: [Endpoint: ClusterClient<CurlTransport>] = [:]
+
+    /// `wait` is the longest wait of its polls.
+    init(_ connection: ClientOptions, wait: Instant.Span = LongPoller.wait) throws(CommandFailure) {
+        let client = try connection.client()
+        timeout = client.timeout + wait
+        reconnection = Reconnection(
+            endpoints: client.endpoints, timeout: client.timeout, report: reportConnection)
+    }
+
+    /// Sends a read until a node responds to it, or `deadline` has passed. Throws if it is rejected.
+    mutating func poll(
+        _ call: Call, until deadline: ContinuousClock.Instant? = nil
+    ) throws(CommandFailure) -> Answer {
+        while true {
+            let endpoint = reconnection.endpoint
+            var client =
+                clients[endpoint]
+                ?? ClusterClient(endpoints: [endpoint], timeout: timeout, carrier: transport)
+            defer { clients[endpoint] = client }
+            let failure: ClientError
+            do throws(ClientError) {
+                let answer = try client.succeed(call)
+                reconnection.succeeded()
+                return answer
+            } catch { failure = error }
+            if case .refused(let problem) = failure, !problem.isTransient { throw CommandFailure(failure) }
+            let reason = "\(failure)".trimmingPrefix("\(reconnection.endpoint): ")
+            let pauses = try calling { () throws(ClientError) in try reconnection.failed(String(reason)) }
+            guard pauses else { continue }
+            if let deadline, deadline <= .now { throw CommandFailure(failure) }
+            pauseBeforeReconnecting()
+        }
+    }
+}
+
+/// Writes a change of the connection to standard error.
+func reportConnection(_ event: ConnectionEvent) { Terminal.write("parley: \(event)\n", to: STDERR_FILENO) }
+
+/// Sleeps for a random time, so that the clients of a restarted cluster do not all come at once.
+func pauseBeforeReconnecting() { usleep(UInt32.random(in: 100_000...400_000)) }
+
+/// Reports the beginning and the end of a series of failed requests.
+struct OutageReporter {
+    private var isFailing = false
+
+    mutating func failed(_ error: ClientError) {
+        if !isFailing { reportConnection(.lost("\(error)")) }
+        isFailing = true
+    }
+
+    mutating func succeeded() {
+        if isFailing { reportConnection(.restored("the cluster")) }
+        isFailing = false
+    }
+}

@@ -1,0 +1,228 @@
+// Lists as tables for people. Programs get the node's answer, as they always did: with --json, and wherever
+// no terminal is.
+
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Primitives
+
+/// How a list is shown.
+struct TableOptions: ParsableArguments {
+    @Flag(help: "Print a table also if no terminal shows it: else that is JSON.") var table = false
+}
+
+/// What is shown of the items of a list.
+struct Table {
+    /// What one of them is called.
+    let noun: String
+    /// A title for each column, and where its cells stand: `holder.owner` is a member of a member.
+    let columns: [(title: String, path: String)]
+    /// The member by which they are counted.
+    var state = "state"
+    /// What that is called if it is true or false.
+    var words = (yes: "yes", no: "no")
+    /// The member that holds the items.
+    var items = "items"
+    /// Whether the list comes in parts.
+    var hasPages = true
+
+    /// So many are shown: all are counted.
+    private static let most = 1_000
+
+    /// Prints all items, or those that `page` asks for.
+    func print(
+        _ call: Call, _ page: PageOptions?, _ connection: ClientOptions, waiting: Instant.Span = .zero
+    ) throws(CommandFailure) {
+        var client = try connection.client(waiting: waiting)
+        var (rows, total, cursor) = ([columns.map(\.title)], 0, page?.cursor)
+        var counts: [(state: String, count: Int)] = []
+        repeat {
+            var part = call
+            if hasPages { part.query += given(("limit", "\(page?.limit ?? Self.most)"), ("cursor", cursor)) }
+            let asked = part
+            let json = try calling { () throws(ClientError) in try client.succeed(asked).json() }
+            for item in json.items(items) ?? [] {
+                total += 1
+                if total <= Self.most { rows.append(columns.map { cell(item, $0.path) }) }
+                guard item[state] != nil else { continue }
+                let text = cell(item, state)
+                if let place = counts.firstIndex(where: { $0.state == text }) {
+                    counts[place].count += 1
+                } else {
+                    counts.append((text, 1))
+                }
+            }
+            cursor = json.text("next")
+        } while cursor != nil && page?.limit == nil
+        var text = total > 0 ? Terminal.table(rows) : ""
+        if total > Self.most { text += "… and \(total - Self.most) more: --json tells all\n" }
+        text += total == 0 ? "no \(noun)s" : "\(total) \(noun)\(total == 1 ? "" : "s")"
+        let parts = counts.map { "\($0.count) \($0.state)" }
+        if !parts.isEmpty { text += ": " + parts.joined(separator: ", ") }
+        if let cursor { text += "; the next ones: --cursor \(cursor)" }
+        Terminal.write(text + "\n", to: STDOUT_FILENO)
+    }
+
+    /// One cell, on one line and without anything that could command a terminal.
+    func cell(_ item: JSONValue, _ path: String) -> String {
+        let names = path.split(separator: ".").map(String.init)
+        let parent = names.dropLast().reduce(Optional(item)) { value, name in value?[name] }
+        guard let parent, let name = names.last else { return "-" }
+        guard let value = parent[name] else {
+            return parent.bytes(name).map { Terminal.printable($0) } ?? "-"
+        }
+        if name.hasSuffix("_ms"), let milliseconds = value.double { return readable(milliseconds) }
+        return text(value)
+    }
+
+    private func text(_ value: JSONValue) -> String {
+        switch value {
+        case .null: "-"
+        case .bool(let value): value ? words.yes : words.no
+        case .string(let text): text.isEmpty ? "-" : Terminal.printable(Array(text.utf8))
+        case .array(let elements): elements.isEmpty ? "-" : elements.map(text).joined(separator: ",")
+        default: Terminal.printable(value.serialized())
+        }
+    }
+}
+
+/// Makes a call that answers a list, and prints it as a table or as it came.
+func list(
+    _ call: Call, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
+    page: PageOptions? = nil, waiting: Instant.Span = .zero
+) throws(CommandFailure) {
+    if !connection.json, output.table || Terminal.isInteractive {
+        return try table.print(call, page, connection, waiting: waiting)
+    }
+    var plain = call
+    plain.query += page?.query ?? []
+    try show(plain, connection, waiting: waiting)
+}
+
+extension Table {
+    static let locks = Table(
+        noun: "lock",
+        columns: [
+            ("LOCK", "name"), ("HELD", "held"), ("OWNER", "holder.owner"), ("LEFT", "holder.remaining_ms"),
+            ("HOLDERS", "holder_count"), ("WAITING", "queue_length"),
+        ], state: "held", words: ("held", "free"))
+    static let elections = Table(
+        noun: "election",
+        columns: [
+            ("ELECTION", "name"), ("LEADER", "leader.candidate"), ("VALUE", "leader.value"),
+            ("LEFT", "leader.remaining_ms"), ("WAITING", "queue_length"),
+        ])
+    static let semaphores = Table(
+        noun: "semaphore",
+        columns: [
+            ("SEMAPHORE", "name"), ("PERMITS", "permits"), ("HELD", "held"), ("FREE", "available"),
+            ("HOLDERS", "holder_count"), ("WAITING", "queue_length"),
+        ])
+    static let queues = Table(
+        noun: "queue",
+        columns: [
+            ("QUEUE", "name"), ("READY", "ready"), ("IN FLIGHT", "in_flight"), ("DELAYED", "delayed"),
+            ("DEAD", "dead"), ("DROPPED", "dropped"), ("EXPIRED", "expired"),
+        ])
+    static let messages = Table(
+        noun: "message",
+        columns: [
+            ("MESSAGE", "id"), ("ENQUEUED", "enqueued_at"), ("ATTEMPT", "attempt"), ("PRIORITY", "priority"),
+            ("BODY", "body"),
+        ], hasPages: false)
+    static let barriers = Table(
+        noun: "barrier",
+        columns: [
+            ("BARRIER", "name"), ("PARTIES", "parties"), ("ARRIVED", "arrived"), ("GENERATION", "generation"),
+            ("BROKEN", "broken"),
+        ])
+    static let groups = Table(
+        noun: "group",
+        columns: [
+            ("GROUP", "name"), ("PARTITIONS", "partitions"), ("STRATEGY", "strategy"),
+            ("GENERATION", "generation"), ("SETTLED", "settled"), ("MOVING", "moving"),
+        ], state: "settled", words: ("settled", "moving"))
+    static let tasks = Table(
+        noun: "task",
+        columns: [
+            ("TASK", "id"), ("STATE", "state"), ("KIND", "kind"), ("ATTEMPTS", "attempts"),
+            ("WORKER", "worker"), ("ADDED", "created_at"), ("FINISHED", "finished_at"),
+        ])
+    static let schedules = Table(
+        noun: "schedule",
+        columns: [
+            ("SCHEDULE", "schedule"), ("TIMES", "cron"), ("KIND", "task.kind"), ("NEXT", "next"),
+            ("SKIPPED", "skipped"),
+        ])
+    static let workers = Table(
+        noun: "worker",
+        columns: [
+            ("WORKER", "worker"), ("TASKS", "claims"), ("AT MOST", "capacity"), ("LABELS", "labels"),
+            ("SINCE", "registered_at"),
+        ])
+    static let jobs = Table(
+        noun: "job",
+        columns: [
+            ("JOB", "id"), ("STATE", "state"), ("DONE", "done"), ("OF", "of"), ("CLAIMED", "claimed"),
+            ("OPEN", "open"), ("BEGUN", "created_at"),
+        ])
+    static let participants = Table(
+        noun: "participant",
+        columns: [("PARTICIPANT", "participant"), ("HOME", "home"), ("SINCE", "registered_at")])
+    static let events = Table(
+        noun: "event",
+        columns: [
+            ("EVENT", "id"), ("TOPIC", "topic"), ("FROM", "origin"), ("AGE", "age_ms"), ("BODY", "body"),
+        ], hasPages: false)
+    static let faults = Table(
+        noun: "fault",
+        columns: [
+            ("FAULT", "id"), ("KIND", "kind"), ("FROM", "from"), ("TO", "to"), ("GROUPS", "groups"),
+            ("NODE", "node"), ("HEALS IN", "expires_in_ms"), ("HITS", "hits"),
+        ], state: "kind", hasPages: false)
+    static let inbox = Table(
+        noun: "message",
+        columns: [
+            ("MESSAGE", "id"), ("FROM", "from"), ("CHANNEL", "channel"), ("TIME", "time"), ("BODY", "body"),
+        ], hasPages: false)
+    static let users = Table(
+        noun: "user",
+        columns: [
+            ("USER", "name"), ("ROLES", "roles"), ("PASSWORD", "has_password"), ("SINCE", "created_at"),
+        ])
+    static let roles = Table(noun: "role", columns: [("ROLE", "name"), ("GRANTS", "grants")])
+    static let limits = Table(
+        noun: "limit",
+        columns: [
+            ("USER", "user"), ("REQUESTS/S", "requests_per_s"), ("BYTES/S", "bytes_per_s"),
+            ("CONNECTIONS", "connections"), ("WATCHES", "watches"), ("WAITERS", "waiters"),
+        ])
+    static let quotas = Table(
+        noun: "quota", columns: [("PREFIX", "prefix"), ("BYTES", "bytes"), ("AT MOST", "max_bytes")])
+    static let audit = Table(
+        noun: "request",
+        columns: [
+            ("TIME", "time"), ("USER", "user"), ("FROM", "address"), ("METHOD", "method"), ("ROUTE", "route"),
+            ("NAME", "name"), ("STATUS", "status"), ("PROBLEM", "problem"),
+        ], state: "status", hasPages: false)
+    static let tokens = Table(
+        noun: "token",
+        columns: [
+            ("TOKEN", "id"), ("USER", "user"), ("NAME", "name"), ("ROLES", "roles"), ("PREFIX", "prefix"),
+            ("ENDS", "expires_at"),
+        ])
+    static let opinions = Table(
+        noun: "node",
+        columns: [
+            ("NODE", "name"), ("STATE", "state"), ("FOR", "since_ms"), ("SUSPECTED BY", "suspected_by"),
+            ("ROUND TRIP", "rtt_ms"),
+        ], items: "members", hasPages: false)
+    static let diagnoses = Table(
+        noun: "node",
+        columns: [
+            ("NODE", "name"), ("DIAGNOSIS", "diagnosis"), ("REACHED", "reach"), ("VERDICT", "verdict"),
+            ("HEARD", "heard_ms"), ("MISSED", "missed"),
+        ], state: "diagnosis", items: "members", hasPages: false)
+}

@@ -1,0 +1,19 @@
+package import ArgumentParser
+import CLISupport
+
+/// What this program starts beside itself: see ``Guardian``.
+package struct GuardianCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(commandName: Guardian.word, shouldDisplay: false)
+
+    @Argument var mark: String
+
+    package init() {}
+
+    package func validate() throws {
+        guard mark.utf8.count == 16, UInt64(mark, radix: 16) != nil else {
+            throw ValidationError("parley starts this by itself")
+        }
+    }
+
+    package func run() { Guardian.stand(by: mark) }
+}

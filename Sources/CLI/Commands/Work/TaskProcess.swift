@@ -1,0 +1,140 @@
+import CLISupport
+import Glibc
+import ParleyClient
+import Platform
+import Primitives
+import Synchronization
+
+/// The last bytes of what was written to it.
+struct Tail {
+    private let limit: Int
+    private var bytes: [UInt8] = []
+    /// Whether there were more.
+    private(set) var isCut = false
+
+    init(limit: Int) { self.limit = limit }
+
+    mutating func append(_ more: some Collection<UInt8>) {
+        bytes.append(contentsOf: more)
+        if bytes.count > limit { isCut = true }
+        // Not each time, so that a long output is copied a few times only.
+        if bytes.count > 2 * limit { bytes.removeFirst(bytes.count - limit) }
+    }
+
+    /// Its end, of so many bytes at most: not from the middle of a character of UTF-8 on.
+    func end(_ most: Int = .max) -> [UInt8] {
+        let end = bytes.suffix(min(limit, most))
+        guard end.count < bytes.count || isCut else { return bytes }
+        let rest = end.prefix(3).prefix { $0 & 0xc0 == 0x80 }.count
+        return Array(end.dropFirst(rest))
+    }
+}
+
+/// A command that gets a task's payload on its standard input and whose output is kept.
+struct TaskProcess: ~Copyable {
+    /// The process.
+    var command: StartedCommand
+    /// What it writes to its standard output.
+    private(set) var output = Tail(limit: TaskReport.resultBytes)
+    /// What it writes to its standard error, which is passed on as well.
+    private(set) var errors = Tail(limit: TaskReport.reasonBytes)
+    private var input: Descriptor?
+    private var payload: ArraySlice<UInt8>
+    private var outputEnd: Descriptor?
+    private var errorEnd: Descriptor?
+
+    /// Held while pipes are made and a process is started: another thread's process would get the ends.
+    private static let starting = Mutex<Void>(())
+
+    /// Starts a command in a process group of its own. Its pipes wake the poller.
+    static func start(
+        _ words: [String], environment: ChildEnvironment, payload: [UInt8],
+        guardian: Guardian, waking poller: borrowing Poller
+    ) throws(SystemError) -> TaskProcess {
+        let (command, input, output, errors) = try start(words, environment, guardian)
+        let process = TaskProcess(
+            command, payload, input: Descriptor(owning: input), output: Descriptor(owning: output),
+            errors: Descriptor(owning: errors))
+        for number in [input, output, errors] {
+            try attempt("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
+        }
+        try poller.add(number: input, token: 1, for: .write)
+        try poller.add(number: output, token: 1, for: .read)
+        try poller.add(number: errors, token: 1, for: .read)
+        return process
+    }
+
+    private init(
+        _ command: StartedCommand, _ payload: [UInt8], input: consuming Descriptor,
+        output: consuming Descriptor, errors: consuming Descriptor
+    ) {
+        self.command = command
+        self.payload = payload[...]
+        self.input = consume input
+        outputEnd = consume output
+        errorEnd = consume errors
+    }
+
+    private static func start(
+        _ words: [String], _ environment: ChildEnvironment, _ guardian: Guardian
+    ) throws(SystemError) -> (StartedCommand, Int32, Int32, Int32) {
+        try starting.withLock { _ throws(SystemError) in
+            let input = try Pipe.make()
+            let output = try Pipe.make()
+            let errors = try Pipe.make()
+            let ends = [input.reading.number, output.writing.number, errors.writing.number]
+            let command = try StartedCommand(
+                words, environment: environment, hasOwnGroup: true, guardian: guardian
+            ) { actions in
+                for (place, end) in ends.enumerated() {
+                    posix_spawn_file_actions_adddup2(&actions, end, Int32(place))
+                }
+            }
+            return (command, input.keepWriting(), output.keepReading(), errors.keepReading())
+        }
+    }
+
+    /// Moves what can be moved without waiting.
+    mutating func move() {
+        writePayload()
+        var chunk = [UInt8](repeating: 0, count: 65_536)
+        if let number = outputEnd?.number {
+            let isOpen = Self.read(number, &chunk) { output.append($0) }
+            if !isOpen { outputEnd = nil }
+        }
+        if let number = errorEnd?.number {
+            let isOpen = Self.read(number, &chunk) { bytes in
+                errors.append(bytes)
+                Terminal.write(Array(bytes), to: STDERR_FILENO)
+            }
+            if !isOpen { errorEnd = nil }
+        }
+    }
+
+    /// Closes the input at its end, and when the command does not want it.
+    private mutating func writePayload() {
+        guard let number = input?.number else { return }
+        while !payload.isEmpty {
+            let count = payload.withUnsafeBytes { Glibc.write(number, $0.baseAddress, $0.count) }
+            if count < 0, errno == EINTR { continue }
+            if count < 0, errno == EAGAIN { return }
+            if count < 0 { break }
+            payload.removeFirst(count)
+        }
+        input = nil
+    }
+
+    /// Hands out what there is, a few times as much as a pipe holds at most; false at the end.
+    private static func read(
+        _ number: Int32, _ chunk: inout [UInt8], _ body: (ArraySlice<UInt8>) -> Void
+    ) -> Bool {
+        for _ in 0..<32 {
+            let count = Glibc.read(number, &chunk, chunk.count)
+            if count < 0, errno == EINTR { continue }
+            if count < 0 { return errno == EAGAIN }
+            if count == 0 { return false }
+            body(chunk[..<count])
+        }
+        return true
+    }
+}

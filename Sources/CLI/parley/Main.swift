@@ -1,0 +1,53 @@
+import ArgumentParser
+import CLISupport
+import Commands
+import NodeRuntime
+import Platform
+import Primitives
+
+/// The program and its subcommands.
+struct Parley: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "parley",
+        abstract: "A replicated store and coordination service, driven over HTTP.",
+        discussion: """
+            Start a cluster on this machine to try it out:
+              parley dev
+
+            Run one node of a real cluster:
+              parley serve --name n1 --listen 10.0.0.1:7071 --data-dir /data \\
+                --cluster n1=http://10.0.0.1:7071,n2=http://10.0.0.2:7071
+
+            Talk to it, here or with curl:
+              parley put config/db host=db1
+              curl http://127.0.0.1:7071/kv/config/db
+
+            Exit codes:
+              0  done
+              1  failure
+              2  wrong usage
+              3  not found
+              4  the condition of a write does not hold
+              5  the cluster is unavailable, or the outcome of a write or a check is unknown
+            The exit code of a command run by lock, elect, semaphore or worker --once is passed on.
+            """,
+        version: parleyVersion, subcommands: [GuardianCommand.self],
+        groupedSubcommands: [
+            CommandGroup(
+                name: "Nodes",
+                subcommands: [
+                    Serve.self, Dev.self, Certs.self, Backup.self, Restore.self, RecoverCommand.self,
+                ])
+        ]
+            + clientCommands)
+}
+
+@main
+enum Main {
+    static func main() {
+        // Before the arguments are parsed, which takes long enough for a signal to arrive.
+        if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
+        enableOutboundCertificateChecks()
+        Program.main(Parley.self, node: Serve.self)
+    }
+}

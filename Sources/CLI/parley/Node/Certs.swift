@@ -1,0 +1,155 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import Platform
+import Primitives
+import TLS
+
+/// Makes certificates for nodes and clients.
+struct Certs: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Make certificates, for an encrypted cluster.",
+        discussion: """
+            The folder gets an authority of its own (ca.crt, ca.key), if it has none yet, and a certificate \
+            with its key for each --node and --client. Whoever has ca.key can make more of them: keep it \
+            where no node runs.
+
+            Three nodes and somebody who uses them:
+              parley certs ./certs --node n1=10.0.0.1,n1.example --node n2=10.0.0.2 \\
+                --node n3=10.0.0.3 --client alice
+
+            Then each node gets its own two files and ca.crt:
+              parley serve --name n1 --tls-cert n1.crt --tls-key n1.key \\
+                --tls-client-ca ca.crt …
+
+            And alice asks:
+              curl --cacert ca.crt --cert alice.crt --key alice.key \\
+                https://n1.example:7071/kv/greeting
+            """)
+
+    @Argument(help: ArgumentHelp("Where the files are, made if it is missing.", valueName: "folder"))
+    var folder: String
+
+    @Option(
+        help: ArgumentHelp(
+            "A node and the names and addresses at which it is reached; may be repeated.",
+            valueName: "name=host,…"))
+    var node: [String] = []
+
+    @Option(help: ArgumentHelp("A user; may be repeated.", valueName: "name"))
+    var client: [String] = []
+
+    @Option(help: ArgumentHelp("For how long the certificates are good.", valueName: "number"))
+    var days = 825
+
+    @Flag(help: "Make new certificates in the place of those that are there. Running nodes take them up.")
+    var renew = false
+
+    /// The authority outlives what it signs.
+    private static let authorityDays = 3_650
+
+    func run() throws {
+        let holders = try holders()
+        guard (1...Self.authorityDays).contains(days) else {
+            throw CommandFailure.usage("--days \(days): it must be from 1 to \(Self.authorityDays)")
+        }
+        let folder = folder.hasSuffix("/") ? String(folder.dropLast()) : folder
+        if !renew {
+            for holder in holders where access("\(folder)/\(holder.name).crt", F_OK) == 0 {
+                throw CommandFailure(
+                    .failure, "\(folder)/\(holder.name).crt is there already: --renew replaces it")
+            }
+        }
+        try system("cannot make \(folder)") { () throws(SystemError) in try Files.makeFolder(folder) }
+        do {
+            let authority = try authority(in: folder)
+            try checkExpiry(of: authority, in: folder)
+            for holder in holders {
+                try write(
+                    try authority.makeKeyPair(for: holder, days: days), as: "\(folder)/\(holder.name)")
+            }
+        } catch let error as TLSError {
+            throw CommandFailure(.failure, error.description)
+        }
+    }
+
+    /// Certificates expire with their authority at the latest.
+    private func checkExpiry(of authority: CertificateAuthority, in folder: String) throws(CommandFailure) {
+        let left = authority.expiry.milliseconds - Clock.wallTime().milliseconds
+        guard left > 0 else {
+            throw CommandFailure(
+                .failure, "the authority \(folder)/ca.crt has expired: create a new one in an empty directory"
+            )
+        }
+        let daysLeft = Int((left + 86_399_999) / 86_400_000)
+        guard daysLeft < days else { return }
+        let unit = daysLeft == 1 ? "day" : "days"
+        Terminal.write(
+            "parley: the authority \(folder)/ca.crt expires within \(daysLeft) \(unit), "
+                + "so the new certificates do too, instead of after \(days) days\n", to: STDERR_FILENO)
+    }
+
+    private func holders() throws(CommandFailure) -> [CertificateAuthority.Holder] {
+        var holders: [CertificateAuthority.Holder] = []
+        for text in node {
+            let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
+            let hosts = parts.count == 2 ? parts[1].split(separator: ",").map(String.init) : []
+            guard !hosts.isEmpty, Serve.isNodeName(parts[0]) else {
+                throw .usage("--node \"\(text)\" is not of the form name=host,host")
+            }
+            for host in hosts where !CertificateAuthority.isHost(host) {
+                throw .usage("--node \"\(text)\": \"\(host)\" is neither a host's name nor an address")
+            }
+            holders.append(.node(name: parts[0], hosts: hosts))
+        }
+        for name in client {
+            guard Serve.isNodeName(name.replacing("@", with: "-")) else {
+                throw .usage("--client \"\(name)\": 1 to 63 letters, digits, or any of .-_@")
+            }
+            holders.append(.client(name: name))
+        }
+        guard !holders.isEmpty else { throw .usage("nothing to make: name a --node or a --client") }
+        let names = holders.map(\.name)
+        for (place, name) in names.enumerated() where name == "ca" || names[..<place].contains(name) {
+            throw .usage("\"\(name)\" is taken: each certificate needs a name of its own")
+        }
+        return holders
+    }
+
+    private func authority(in folder: String) throws -> CertificateAuthority {
+        let path = "\(folder)/ca"
+        guard access(path + ".crt", F_OK) == 0 || access(path + ".key", F_OK) == 0 else {
+            let made = try CertificateAuthority(named: "Parley authority", days: Self.authorityDays)
+            try write(made.own, as: path)
+            return made
+        }
+        return try CertificateAuthority(
+            KeyPair(certificate: try read(path + ".crt"), key: try read(path + ".key")))
+    }
+
+    private func read(_ path: String) throws -> [UInt8] {
+        let file = try system("cannot read \(path)") { () throws(SystemError) in try openInput(path) }
+        return try Terminal.readAll(file.number, limit: 1 << 20) ?? []
+    }
+
+    /// The key first: a node that finds the new certificate finds its key, too.
+    private func write(_ pair: KeyPair, as path: String) throws(CommandFailure) {
+        for (name, bytes) in [(path + ".key", pair.key), (path + ".crt", pair.certificate)] {
+            try system("cannot write \(name)") { () throws(SystemError) in
+                unlink(name + ".part")
+                let file = try Files.open(name + ".part", .create)
+                try Terminal.writeAll(bytes, to: file.number)
+                try Files.rename(name + ".part", to: name)
+            }
+        }
+        Terminal.write(Array("\(path).crt and .key\n".utf8))
+    }
+}
+
+extension CertificateAuthority.Holder {
+    fileprivate var name: String {
+        switch self {
+        case .node(let name, _), .client(let name): name
+        }
+    }
+}

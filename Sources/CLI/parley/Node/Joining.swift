@@ -1,0 +1,127 @@
+import ArgumentParser
+import CLISupport
+import Commands
+import Glibc
+import JSON
+import Logging
+import NodeRuntime
+import ParleyClient
+import Platform
+import Primitives
+
+extension Serve {
+    /// How a node with an empty data folder comes to a running cluster.
+    struct Joining: ParsableArguments {
+        @Option(
+            help: ArgumentHelp(
+                "If the data directory is empty, join the cluster of these nodes, or rejoin it as the member "
+                    + "of this name. The others reach this node at its URL in --cluster, else at "
+                    + "--advertise, else where it listens.",
+                valueName: "url,…"))
+        var join: String?
+
+        @Option(
+            help: ArgumentHelp(
+                "What to be there: a voter, as soon as it holds everything, or a learner, which only keeps a "
+                    + "copy. (default: voter)", valueName: "part"))
+        var `as`: Part?
+
+        @Option(
+            help: ArgumentHelp(
+                "The member that goes once this one has its vote: a dead machine, say, perhaps of the same "
+                    + "name.", valueName: "name"))
+        var replace: String?
+
+        enum Part: String, ExpressibleByArgument { case voter, learner }
+    }
+}
+
+extension Serve.Joining {
+    /// The URLs of `--join`; empty if it is not given.
+    func urls(_ environment: Environment) throws(CommandFailure) -> [String] {
+        guard let join = try environment.value(join, "PARLEY_JOIN") else {
+            guard try environment.value(`as`, "PARLEY_AS") == nil,
+                try environment.value(replace, "PARLEY_REPLACE") == nil
+            else { throw .usage("--as and --replace need --join") }
+            return []
+        }
+        switch Endpoint.list(join) {
+        case .success(let endpoints): return endpoints.map(\.url)
+        case .failure(let error): throw .usage("--join: \(error)")
+        }
+    }
+
+    /// Has the node admitted by the nodes at `urls`, and fills its data directory with the cluster's state.
+    func join(
+        through urls: [String], replacing old: String?, _ configuration: NodeConfiguration,
+        _ environment: Environment, _ log: Logger
+    ) throws {
+        let part = try environment.value(`as`, "PARLEY_AS")
+        guard !configuration.guessesURL || configuration.advertise != nil,
+            let own = configuration.members.first(where: { $0.name == configuration.name })
+        else {
+            throw CommandFailure.usage(
+                "a node that joins and listens on all interfaces needs --advertise, the URL for its peers")
+        }
+        let key = try working { () throws(StartError) in try joiningKey(in: configuration.dataDirectory) }
+        var client = ClusterClient(
+            endpoints: try environment.endpoints(urls.joined(separator: ",")), timeout: .seconds(60),
+            carrier: CurlTransport())
+        var json = JSONWriter()
+        json.beginObject()
+        json.field("name", configuration.name)
+        json.field("peer_url", configuration.members.count > 1 ? own.url : configuration.advertise ?? own.url)
+        json.field("role", (part ?? .voter).rawValue)
+        if let old { json.field("replaces", old) }
+        json.endObject()
+        let answer = try admit(json.take(), key, &client, log)
+        let said = try asking { () throws(ClientError) in try answer.json() }
+        guard let id = said.text("id").flatMap({ UInt64($0) }) else {
+            throw CommandFailure(.failure, "\(answer.endpoint) did not say which number this node has")
+        }
+        let file = configuration.dataDirectory + "/joining.parley"
+        var progress = Progress(every: .seconds(5)) { log.info("joining: \($0)") }
+        _ = try TakeBackup.save(file, stale: false, &client, telling: progress)
+        _ = try working { () throws(StartError) in
+            try joinCluster(configuration, as: id, with: file) { progress.show($0, $1, of: $2) }
+        }
+        for name in ["joining.parley", "joining"] { unlink(configuration.dataDirectory + "/" + name) }
+    }
+
+    /// Asks to be admitted. Refusals are remembered with the key, so each try has one of its own; who was
+    /// interrupted after it had been admitted comes to that one again.
+    private func admit(
+        _ wish: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
+    ) throws(CommandFailure) -> Answer {
+        // An earlier start may have asked with other flags.
+        let key = key + "-" + hexadecimal(fnv1a(wish), digits: 16)
+        var (number, waits) = (0, 0)
+        while true {
+            number += 1
+            var call = Call(
+                "POST", "/members",
+                fields: [("Idempotency-Key", "join-\(key)-\(number)"), ("Content-Type", "application/json")],
+                body: wish)
+            call.mayRepeat = true
+            let answer = try asking { () throws(ClientError) in try client.perform(call) }
+            if (200..<300).contains(answer.status) { return answer }
+            if answer.field("idempotent-replayed") != nil { continue }
+            let problem = Problem(answer)
+            if answer.status == 401 || problem.code == "permission_denied" {
+                log.error(
+                    "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
+            }
+            // The nodes have just started, or are being brought up to date.
+            guard problem.code == "unsafe_membership", waits < 60 else {
+                throw CommandFailure(.refused(problem))
+            }
+            if waits == 0 { log.warning("can't join yet: \(problem.detail)") }
+            waits += 1
+            sleep(1)
+        }
+    }
+
+    private func asking<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFailure) -> Result {
+        do throws(ClientError) { return try body() } catch { throw CommandFailure(error) }
+    }
+}

@@ -1,0 +1,72 @@
+import ArgumentParser
+import CLISupport
+import Commands
+import NodeRuntime
+import ParleyClient
+import Platform
+import Primitives
+
+/// Recovers data after a permanent loss of quorum, or restores an administrator's access.
+struct RecoverCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "recover",
+        abstract: "Recover a cluster's data, or restore an administrator's access.",
+        discussion: """
+              parley recover /data/n1 /mnt/old/n3
+              parley recover /data/n1 /mnt/old/n3 --backup last.parley
+
+            Use this after a permanent loss of quorum. Stop the remaining nodes, copy their data \
+            directories to one machine, and start a new cluster from the backup: see parley restore. The \
+            directories are not changed.
+
+              parley recover /var/lib/parley --administrator root
+
+            Use this when no administrator has a password or a token. It needs read permission on the data \
+            directory of a running node, and prints a new token. The user is created if it is missing.
+            """)
+
+    @Argument(help: "The remaining data directories.") var folders: [String]
+    @Option(help: ArgumentHelp("Write the most complete one to this backup file.", valueName: "file"))
+    var backup: String?
+    @Option(
+        help: ArgumentHelp(
+            "Make this user an administrator of the running cluster, and print a token for it.",
+            valueName: "name"))
+    var administrator: String?
+    @OptionGroup(title: "Connection, for --administrator") var connection: ClientOptions
+
+    func run() throws {
+        if let administrator {
+            guard folders.count == 1, backup == nil else {
+                throw CommandFailure.usage(
+                    "--administrator takes one data directory, of a node that runs here")
+            }
+            return try connection.makeAdministrator(administrator, by: folders[0])
+        }
+        let found = try folders.map { path throws(CommandFailure) in
+            try working { () throws(StartError) in try SavedFolder(path) }
+        }
+        let assessment = try working { () throws(StartError) in try RecoveryAssessment(found) }
+        for (directory, exclusion) in zip(found, assessment.exclusions) {
+            say(
+                "\(directory.node): entry \(directory.last.index) of term \(directory.last.term), revision "
+                    + "\(directory.revision), \(directory.keys) keys, last changed \(directory.time.rfc3339)"
+                    + (exclusion.map { "; not counted: \($0)" } ?? ""))
+        }
+        let best = found[assessment.best]
+        say("\(best.node) has the most. \(assessment.verdict)")
+        if assessment.isComplete {
+            say("This assumes that each directory is as its node left it, and not an earlier copy.")
+        }
+        guard let backup else { return }
+        let purpose = "cannot write \(Terminal.printable(backup.rawBytes))"
+        var output = try system(purpose) { () throws(SystemError) in try OutputFile(backup) }
+        try best.backUp { piece throws(CommandFailure) in
+            try system(purpose) { () throws(SystemError) in try output.write(piece) }
+        }
+        try system(purpose) { () throws(SystemError) in try output.finish() }
+        say("saved in \(Terminal.printable(backup.rawBytes))")
+    }
+
+    private func say(_ line: String) { OutputFile.report(line, beside: backup) }
+}

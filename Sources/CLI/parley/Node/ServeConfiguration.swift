@@ -1,0 +1,235 @@
+// From flags and environment to a configuration that makes sense, or to one line that says what does not.
+
+import CLISupport
+import Glibc
+import Links
+import Logging
+import NodeRuntime
+import ParleyClient
+import Platform
+import Primitives
+import TLS
+import Telemetry
+
+extension Serve.Identity {
+    /// Who the node is and to whom it belongs, as the flags and the environment say.
+    func configuration(
+        _ environment: Environment, scheme: String = "http", joinURLs: [String] = []
+    ) throws(CommandFailure) -> NodeConfiguration {
+        let name = try required(environment.value(name, "PARLEY_NAME"), "--name", "PARLEY_NAME")
+        guard Serve.isNodeName(name) else {
+            throw .usage("--name \"\(name)\": 1 to 63 letters, digits, dots, hyphens or underscores")
+        }
+        let listen = try environment.value(listen, "PARLEY_LISTEN") ?? "127.0.0.1:7071"
+        guard let address = SocketAddress.split(listen) else {
+            throw .usage("--listen \"\(listen)\" is not of the form host:port")
+        }
+        let folder = try required(
+            environment.value(dataDir, "PARLEY_DATA_DIR"), "--data-dir", "PARLEY_DATA_DIR")
+        let host =
+            address.host.isEmpty
+            ? "127.0.0.1" : address.host.contains(":") ? "[\(address.host)]" : address.host
+        let alone = "\(name)=\(scheme)://\(host):\(address.port)"
+        var list = try environment.value(cluster, "PARLEY_CLUSTER")
+        var (members, joinURLs) = (try Serve.members(list ?? alone), joinURLs)
+        if !members.contains(where: { $0.name == name }) {
+            guard !joinURLs.isEmpty else {
+                let names = members.map(\.name).joined(separator: ", ")
+                throw .usage(
+                    "--cluster names \(names), but this node's --name is \(name); a node that is not listed "
+                        + "needs --join")
+            }
+            // It shares its flags with the founders, any of which can admit it.
+            joinURLs += members.map(\.url).filter { !joinURLs.contains($0) }
+            (list, members) = (nil, try Serve.members(alone))
+        }
+        let advertise = try environment.value(advertise, "PARLEY_ADVERTISE")
+        if let advertise, Endpoint(advertise) == nil {
+            throw .usage("--advertise \"\(advertise)\" is not of the form http://host:port")
+        }
+        var configuration = NodeConfiguration(
+            name: name, listen: listen, dataDirectory: folder, members: members)
+        configuration.joinURLs = joinURLs
+        // A node that rejoins needs no token, so one that can't be read is an error only at its admission.
+        configuration.joinAuthorization = { [url = members.first?.url] in
+            try? environment.endpoints(url).first?.credentials.first?.value
+        }
+        configuration.guessesURL = list == nil && ["", "0.0.0.0", "::"].contains(address.host)
+        configuration.advertise = advertise.flatMap { Endpoint($0)?.url }
+        if let name = try environment.value(clusterName, "PARLEY_CLUSTER_NAME") {
+            configuration.clusterName = name
+        }
+        if let path = try environment.value(clusterKeyFile, "PARLEY_CLUSTER_KEY_FILE") {
+            do throws(StartError) {
+                configuration.clusterKeys = try readClusterKeys(path)
+            } catch {
+                throw .usage(error.line)
+            }
+            configuration.clusterKeyFile = path
+        }
+        if let level = try environment.value(maxLevel, "PARLEY_MAX_LEVEL") {
+            guard (1...FormatLevel.newest.rawValue).contains(level) else {
+                throw .usage("--max-level \(level): this release knows 1 to \(FormatLevel.newest)")
+            }
+            configuration.highestLevel = FormatLevel(level)
+        }
+        return configuration
+    }
+
+    private func required(
+        _ value: String?, _ flag: String, _ variable: String
+    ) throws(CommandFailure) -> String {
+        guard let value, !value.isEmpty else { throw .usage("\(flag) (or \(variable)) is needed") }
+        return value
+    }
+}
+
+extension Serve.Encryption {
+    /// The files that the flags and the environment name; nil if they name none.
+    func files(_ environment: Environment) throws(CommandFailure) -> TLSFiles? {
+        let certificate = try environment.value(tlsCert, "PARLEY_TLS_CERT")
+        let key = try environment.value(tlsKey, "PARLEY_TLS_KEY")
+        let clients = try environment.value(tlsClientCa, "PARLEY_TLS_CLIENT_CA")
+        let authorities = try environment.value(tlsCa, "PARLEY_TLS_CA")
+        let peerNames = environment.list(tlsPeerName, "PARLEY_TLS_PEER_NAME")
+        guard let certificate, let key else {
+            guard certificate == nil, key == nil, clients == nil, authorities == nil, peerNames.isEmpty else {
+                throw .usage("for TLS, --tls-cert and --tls-key are needed, both")
+            }
+            return nil
+        }
+        var files = TLSFiles(certificate: certificate, key: key)
+        files.clientAuthorities = clients
+        files.authorities = authorities
+        files.peerNames = peerNames
+        return files
+    }
+}
+
+extension Serve.LogSettings {
+    /// The settings that concern the process and not the node.
+    func processSettings(
+        _ environment: Environment
+    ) throws(CommandFailure) -> (format: LogFormat, exitsWithStdin: Bool) {
+        (
+            try environment.value(logFormat, "PARLEY_LOG_FORMAT") ?? .text,
+            try environment.flag(exitWithStdin, "PARLEY_EXIT_WITH_STDIN")
+        )
+    }
+
+    /// Where it is written who asks for what; nil: nowhere.
+    fileprivate func audit(_ environment: Environment) throws(CommandFailure) -> AuditLog? {
+        let size = try environment.value(auditLogSize, "PARLEY_AUDIT_LOG_SIZE")
+        guard let path = try environment.value(auditLog, "PARLEY_AUDIT_LOG") else {
+            guard size == nil else { throw .usage("--audit-log-size needs --audit-log") }
+            return nil
+        }
+        guard !path.isEmpty else { throw .usage("--audit-log: the name of a file is needed") }
+        guard let size else { return AuditLog(path: path) }
+        guard size.bytes >= 1 << 20 else { throw .usage("--audit-log-size must be at least 1MiB") }
+        return AuditLog(path: path, bytes: size.bytes)
+    }
+}
+
+extension TLSFiles {
+    /// Who joins a cluster asks it as a client does, whose files the environment names.
+    func showToOtherNodes() {
+        if let authorities = authorities ?? clientAuthorities { setenv("PARLEY_CA", authorities, 0) }
+        setenv("PARLEY_CLIENT_CERT", certificate, 0)
+        setenv("PARLEY_CLIENT_KEY", key, 0)
+    }
+}
+
+extension Serve {
+    /// The configuration that the flags and the environment ask for.
+    func configuration(_ environment: Environment) throws(CommandFailure) -> NodeConfiguration {
+        let files = try encryption.files(environment)
+        var configuration = try identity.configuration(
+            environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
+        configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
+        configuration.tls = files
+        configuration.tls?.hasClusterKey = configuration.clusterKeyFile != nil
+        configuration.allowsInsecure = try environment.flag(encryption.allowInsecure, "PARLEY_ALLOW_INSECURE")
+        let heartbeat = try span(
+            environment, timing.heartbeatInterval, "--heartbeat-interval", .milliseconds(100))
+        let election = try span(environment, timing.electionTimeout, "--election-timeout", .milliseconds(500))
+        guard election.nanoseconds / 3 >= heartbeat.nanoseconds else {
+            throw .usage("--election-timeout must be at least three times --heartbeat-interval")
+        }
+        configuration.heartbeat = heartbeat
+        configuration.electionTimeout = election
+        configuration.allowHosts = environment.list(http.allowHost, "PARLEY_ALLOW_HOST")
+        configuration.corsOrigins = environment.list(http.corsOrigin, "PARLEY_CORS_ORIGIN")
+        if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
+            configuration.logLevel = level.rawValue
+        }
+        if let place = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") {
+            let interval = try span(environment, backups.backupEvery, "--backup-every", .seconds(3_600))
+            let count = try environment.value(backups.backupKeep, "PARLEY_BACKUP_KEEP") ?? 24
+            guard interval >= .seconds(1) else { throw .usage("--backup-every must be at least 1s") }
+            guard (1...100_000).contains(count) else {
+                throw .usage("--backup-keep \(count): it must be from 1 to 100000")
+            }
+            configuration.keptBackups = try working { () throws(StartError) in
+                try KeptBackups(to: place, every: interval, count: count) {
+                    environment[$0]?.trimmingWhitespace()
+                }
+            }
+        }
+        configuration.auditLog = try logging.audit(environment)
+        configuration.enablesFaults = try environment.flag(logging.enableFaults, "PARLEY_ENABLE_FAULTS")
+        if let size = try environment.value(timing.snapshotLogSize, "PARLEY_SNAPSHOT_LOG_SIZE") {
+            guard size.bytes >= 1 << 20 else { throw .usage("--snapshot-log-size must be at least 1MiB") }
+            configuration.checkpointLogBytes = size.bytes
+        }
+        if let size = try environment.value(resources.memoryLimit, "PARLEY_MEMORY_LIMIT") {
+            guard size.bytes >= 64 << 20 else { throw .usage("--memory-limit must be at least 64MiB") }
+            configuration.memoryLimit = size.bytes
+        }
+        if let connections = try environment.value(http.maxConnections, "PARLEY_MAX_CONNECTIONS") {
+            guard (1...1_000_000).contains(connections) else {
+                throw .usage("--max-connections \(connections): it must be from 1 to 1000000")
+            }
+            configuration.httpMaxConnections = connections
+        }
+        return configuration
+    }
+
+    /// Reads `n1=http://host:port,n2=…`.
+    static func members(_ text: String) throws(CommandFailure) -> [(name: String, url: String)] {
+        var members: [(name: String, url: String)] = []
+        for part in text.split(separator: ",") {
+            let pair = part.split(separator: "=", maxSplits: 1).map { $0.trimmingWhitespace() }
+            guard pair.count == 2, isNodeName(pair[0]), let endpoint = Endpoint(pair[1]) else {
+                throw .usage("--cluster: \"\(part)\" is not of the form name=http://host:port")
+            }
+            guard !members.contains(where: { $0.name == pair[0] }) else {
+                throw .usage("--cluster names \(pair[0]) twice")
+            }
+            guard !members.contains(where: { $0.url == endpoint.url }) else {
+                throw .usage("--cluster gives the URL \(endpoint) twice")
+            }
+            members.append((pair[0], endpoint.url))
+        }
+        guard !members.isEmpty else { throw .usage("--cluster names no member") }
+        return members
+    }
+
+    static func isNodeName(_ name: String) -> Bool {
+        (1...63).contains(name.utf8.count)
+            && name.utf8.allSatisfy {
+                (48...57).contains($0) || (65...90).contains($0) || (97...122).contains($0) || $0 == 45
+                    || $0 == 46
+                    || $0 == 95
+            }
+    }
+
+    private func span(
+        _ environment: Environment, _ flag: TimeSpan?, _ name: String, _ fallback: Instant.Span
+    ) throws(CommandFailure) -> Instant.Span {
+        let variable = "PARLEY_" + name.dropFirst(2).uppercased().split(separator: "-").joined(separator: "_")
+        guard let given = try environment.value(flag, variable) else { return fallback }
+        guard given.span > .zero else { throw .usage("\(name) must be more than nothing") }
+        return given.span
+    }
+}

@@ -1,0 +1,31 @@
+import CLISupport
+import Primitives
+
+extension Serve {
+    /// Warnings about settings that are accepted, but probably do not do what the operator expects.
+    func warnings(_ environment: Environment) -> [String] {
+        var warnings: [String] = []
+        for variable in CommandOption.all(of: Self.self).map(\.variable) {
+            guard let text = environment.verbatim(variable) else { continue }
+            if text.isEmpty {
+                // A template with a missing value must not silently drop client certificates or the cluster.
+                warnings.append("the environment variable \(variable) is empty and counts as not set")
+            } else if text.trimmingWhitespace() != text {
+                warnings.append(
+                    "the environment variable \(variable) begins or ends with white space or a line end, "
+                        + "which counts as part of a name or path")
+            }
+        }
+        let namesHosts = !http.allowHost.isEmpty || environment["PARLEY_ALLOW_HOST"] != nil
+        if namesHosts, environment.list(http.allowHost, "PARLEY_ALLOW_HOST").isEmpty {
+            warnings.append("--allow-host names no host, so requests for any host are accepted")
+        }
+        let schedulesBackups =
+            backups.backupEvery != nil || backups.backupKeep != nil
+            || environment["PARLEY_BACKUP_EVERY"] != nil || environment["PARLEY_BACKUP_KEEP"] != nil
+        if schedulesBackups, backups.backupTo ?? environment["PARLEY_BACKUP_TO"] == nil {
+            warnings.append("no backups are written: --backup-every and --backup-keep need --backup-to")
+        }
+        return warnings
+    }
+}

@@ -1,0 +1,16 @@
+package import Diagnostics
+package import HTTP
+import JSON
+
+extension NativeAPI {
+    /// What is wrong, as clients are told it.
+    package func render(
+        _ report: Report, traits: RequestTraits, context: AnswerContext
+    ) -> HTTP.Response {
+        json(revision: context.revision, traits: traits, context: context) { json in
+            json.beginObject()
+            report.write(to: &json)
+            json.endObject()
+        }
+    }
+}

@@ -1,0 +1,90 @@
+// The page at /ui/, and what Prometheus and Grafana need: files that are embedded when the program is built.
+// They hold no data, so everybody may have them; what they show they ask for as any client does.
+
+import CWebUI
+import HTTP
+import Primitives
+
+/// The files, by their names below /ui/ or their paths.
+enum Page {
+    struct File: Sendable {
+        let type: StaticString
+        let body: [UInt8]
+        /// Another one for other bytes.
+        let tag: String
+    }
+
+    static let files: [String: File] = {
+        var files: [String: File] = [:]
+        for place in 0..<Int(parley_page_count()) {
+            // Safe: the C arrays are constant and have these sizes, and the names end with a zero.
+            let file = unsafe parley_page_files()[place]
+            let name = unsafe String(cString: file.name)
+            let body = unsafe Array(UnsafeBufferPointer(start: file.bytes, count: Int(file.count)))
+            let tag = "\"" + String(fnv1a(body), radix: 16) + "\""
+            files[name] = File(type: type(of: name), body: body, tag: tag)
+        }
+        return files
+    }()
+
+    private static func type(of name: String) -> StaticString {
+        switch name.split(separator: ".").last {
+        case "html": "text/html; charset=utf-8"
+        case "js": "text/javascript; charset=utf-8"
+        case "css": "text/css; charset=utf-8"
+        case "svg": "image/svg+xml"
+        case "json": "application/json"
+        case "yaml": "application/yaml"
+        default: preconditionFailure("\(name) has no type")
+        }
+    }
+
+    /// Leads to the page.
+    static var redirect: HTTP.Response {
+        var response = HTTP.Response(status: 302)
+        response.addField("Location", "/ui/" as StaticString)
+        response.addField("Cache-Control", "no-store" as StaticString)
+        return response
+    }
+
+    /// Answers with a file, or that the browser has it already.
+    static func answer(_ name: String, to request: HTTP.Request) throws(Problem) -> HTTP.Response {
+        guard let file = files[name] else {
+            throw Problem(.noSuchRoute, "the page has no file '\(readable(name.utf8))'")
+        }
+        let isKnown = request.fieldText("if-none-match")?.contains(file.tag) ?? false
+        var response =
+            isKnown
+            ? HTTP.Response(status: 304) : HTTP.Response(status: 200, contentType: file.type, body: file.body)
+        response.addField("ETag", file.tag)
+        response.addField("Cache-Control", "no-cache" as StaticString)
+        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        response.addField("Referrer-Policy", "no-referrer" as StaticString)
+        response.addField(
+            "Content-Security-Policy",
+            """
+            default-src 'self'; object-src 'none'; base-uri 'none'; form-action 'none'; \
+            frame-ancestors 'none'
+            """ as StaticString)
+        return response
+    }
+}
+
+extension RouteEntry {
+    static let monitoring: [RouteEntry] = [("alerts", "/alerts.yaml"), ("dashboard", "/dashboard.json")].map {
+        name, path in
+        RouteEntry(name, .get, path, .nothing, []) { _, asked throws(Problem) in
+            .answer(try Page.answer(path, to: asked.request))
+        }
+    }
+
+    static let page: [RouteEntry] = [
+        RouteEntry("pageRedirect", .get, "/ui", .nothing, []) { _, _ in .answer(Page.redirect) },
+        RouteEntry("page", .get, "/ui/", .nothing, []) { _, asked throws(Problem) in
+            .answer(try Page.answer("index.html", to: asked.request))
+        },
+        RouteEntry("pageFile", .get, "/ui/{file}", .nothing, []) { _, asked throws(Problem) in
+            .answer(try Page.answer(try asked.name("file"), to: asked.request))
+        },
+    ]
+}

@@ -1,0 +1,185 @@
+// Answers about messages from participant to participant.
+
+import Clocks
+public import HTTP
+import JSON
+public import Primitives
+public import Store
+public import WatchProtocol
+
+extension NativeAPI {
+    /// The answer to a message: 202 if any recipient may get it, else the problem of the first that can't.
+    public func render(
+        message plan: MessagePlan, record: MessageRecord, context: AnswerContext
+    ) -> HTTP.Response {
+        let isOnItsWay = record.recipients.contains { $0.state != .refused && $0.state != .unknown }
+        if !isOnItsWay, let first = record.recipients.first {
+            let found = first.state == .unknown ? Self.noParticipant(first.name) : Self.fullInbox(first.name)
+            return problem(found, traits: plan.traits, context: context)
+        }
+        var response = json(status: 202, revision: context.revision, traits: plan.traits, context: context) {
+            json in
+            json.beginObject()
+            json.field("id", record.id.description)
+            Self.write(clocksOf: record, to: &json)
+            Self.write(record.recipients, to: &json)
+            json.endObject()
+        }
+        response.addField("Location", "/messages/\(record.id)")
+        response.setField("Parley-Request-Id", record.id.description)
+        if plan.isRepeat { response.addField("Idempotent-Replayed", "true" as StaticString) }
+        return response
+    }
+
+    private static func write(clocksOf record: MessageRecord, to json: inout JSONWriter) {
+        if let lamport = record.stamp.lamport { json.field("lamport", lamport) }
+        if let hybrid = record.stamp.hybrid { json.field("hlc", hybrid.text) }
+    }
+
+    static func fullInbox(_ name: String) -> Problem {
+        Problem(.queueFull, "the message can't be taken for '\(readable(name.utf8))' now")
+    }
+
+    /// What is known of a logged message once its command was applied; nil if it was refused.
+    public func record(
+        of plan: WritePlan, id: RequestID, outcome: Store.Outcome, at time: WallTime
+    ) -> (record: MessageRecord, deliveries: [LoggedDelivery])? {
+        guard case .message(let message, let names) = plan.form,
+            case .coordinated(.participant(.sent(let deliveries))) = outcome
+        else { return nil }
+        let until = WallTime(milliseconds: time.milliseconds + Int64(message.ttl.milliseconds))
+        var record = MessageRecord(
+            id: id, delivery: .logged, ordering: message.ordering, channel: message.channel,
+            from: message.from, sent: time, until: until)
+        record.stamp = message.stamp
+        record.once = message.once
+        for (name, delivery) in zip(names, deliveries) {
+            let state: MessageRecord.State =
+                switch delivery {
+                case .kept: .delivered
+                case .unknown: .unknown
+                case .refused: .refused
+                }
+            var recipient = MessageRecord.Recipient(name: name, node: nil, state: state)
+            recipient.step(to: state, at: time)
+            record.recipients.append(recipient)
+        }
+        return (record, deliveries)
+    }
+
+    /// The answer to a logged message.
+    func render(
+        sent outcome: Store.Outcome, plan: WritePlan, context: AnswerContext
+    ) -> HTTP.Response? {
+        guard case .message(let message, _) = plan.form, let id = context.requestID,
+            let (record, _) = record(of: plan, id: id, outcome: outcome, at: WallTime(milliseconds: 0))
+        else { return nil }
+        return render(message: message, record: record, context: context)
+    }
+
+    /// The answer to a message whose sender wanted to know what became of it: 202 if that is still open for
+    /// some recipient.
+    public func render(
+        awaited plan: MessagePlan, record: MessageRecord?, of id: RequestID, context: AnswerContext
+    ) -> HTTP.Response {
+        var response = render(record: record, of: id, traits: plan.traits, context: context)
+        if record?.isFinal == false { response.status = 202 }
+        if plan.isRepeat { response.addField("Idempotent-Replayed", "true" as StaticString) }
+        response.addField("Location", "/messages/\(id)")
+        return response
+    }
+
+    /// The answer to what became of a message.
+    public func render(
+        record: MessageRecord?, of id: RequestID, traits: RequestTraits, context: AnswerContext
+    ) -> HTTP.Response {
+        guard let record else {
+            return problem(Self.noMessage(id.description), traits: traits, context: context)
+        }
+        return json(revision: context.revision, traits: traits, context: context) { json in
+            json.beginObject()
+            json.field("id", record.id.description)
+            json.field("from", record.from)
+            json.field("channel", record.channel)
+            json.field("delivery", record.delivery.rawValue)
+            json.field("ordering", record.ordering.rawValue)
+            json.field("sent", record.sent.rfc3339)
+            json.field("until", record.until.rfc3339)
+            Self.write(clocksOf: record, to: &json)
+            if let key = record.once?.key { json.field("key", key) }
+            Self.write(record.recipients, to: &json)
+            json.name("attempts")
+            json.beginObject()
+            for recipient in record.recipients where recipient.attempts > 0 {
+                json.field(recipient.name, recipient.attempts)
+            }
+            json.endObject()
+            json.name("paths")
+            json.beginObject()
+            for recipient in record.recipients {
+                json.name(recipient.name)
+                json.beginArray()
+                for step in recipient.path {
+                    json.beginObject()
+                    json.field("state", step.state.rawValue)
+                    json.field("at", step.time.rfc3339)
+                    json.endObject()
+                }
+                json.endArray()
+            }
+            json.endObject()
+            json.endObject()
+        }
+    }
+
+    static func write(_ recipients: [MessageRecord.Recipient], to json: inout JSONWriter) {
+        json.name("deliveries")
+        json.beginObject()
+        for recipient in recipients { json.field(recipient.name, recipient.state.rawValue) }
+        json.endObject()
+    }
+
+    // MARK: Inboxes
+
+    func write(_ item: NodeStatus.InboxItem, to json: inout JSONWriter) {
+        json.field("id", item.id)
+        json.field("from", item.from)
+        json.field("channel", item.channel)
+        json.bytesField("body", item.body)
+        json.field("time", item.time.rfc3339)
+        if let order = item.order { json.field("order", order) }
+        json.field("attempt", item.attempt)
+        if item.isDuplicate { json.field("duplicate", true) }
+        write(item.stamp, to: &json)
+        guard let trace = item.trace else { return }
+        json.field("traceparent", trace.traceparent)
+        if !trace.state.isEmpty { json.field("tracestate", trace.state) }
+    }
+
+    /// The beginning of a stream of messages.
+    public func inboxStream(
+        _ stream: InboxStream, traits: RequestTraits, context: AnswerContext
+    ) -> HTTP.Response {
+        streamHead(stream.format, revision: context.revision, traits: traits, context: context)
+    }
+
+    /// A message as a piece of a stream. It has no `id:` from which a stream could go on: what was not
+    /// acknowledged comes again.
+    public func line(of item: NodeStatus.InboxItem, _ format: WatchFormat) -> [UInt8] {
+        watchLine("message", format) { write(item, to: &$0) }
+    }
+
+    /// The last piece of a stream whose inbox is not here any more: its participant has gone, or moved.
+    public func inboxGone(_ name: String, _ format: WatchFormat, context: AnswerContext) -> [UInt8] {
+        line(Self.noParticipant(name), format, context: context)
+    }
+
+    /// The answer to a message that is too long for what is promised of it.
+    public func tooLong(_ plan: MessagePlan, most: Int, context: AnswerContext) -> HTTP.Response {
+        problem(
+            .contentTooLarge,
+            detail:
+                "with delivery=\(plan.delivery.rawValue) a message with its names has up to \(most) bytes",
+            traits: plan.traits, context: context)
+    }
+}

@@ -1,0 +1,66 @@
+// What streams have in common, whatever they tell.
+
+package import HTTP
+import JSON
+import Primitives
+package import WatchProtocol
+
+extension NativeAPI {
+    /// After how many messages, and after what time, a stream ends; nil: never.
+    func streamEnd(_ parameters: Parameters) throws(Problem) -> (most: Int?, wait: Instant.Span?) {
+        let most = settings.limits.maximumStream
+        return (
+            try parameters.number(.max, in: 1...1_000_000_000).map { Int($0) },
+            try parameters.span(.wait, most: most) ?? parameters.preferredWait.map { min($0, most) }
+        )
+    }
+
+    /// Whether a stream is wanted as server-sent events.
+    package func wantsEvents(_ request: HTTP.Request) -> Bool {
+        guard let accept = request.field("accept"), accept.count > 3 else { return false }
+        return AcceptedTypes(of: request).names("text/event-stream", before: "application/x-ndjson")
+    }
+
+    /// How a stream begins; with HEAD it is all that there is.
+    func streamHead(
+        _ format: WatchFormat, revision: Revision, traits: RequestTraits, context: AnswerContext
+    ) -> HTTP.Response {
+        let isEvents = format == .events
+        var head = HTTP.Response(
+            status: 200, contentType: isEvents ? "text/event-stream" : "application/x-ndjson",
+            body: isEvents ? Array("retry: 1000\n\n".utf8) : [])
+        head.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        head.addField("Cache-Control", "no-store" as StaticString)
+        head.addField("X-Accel-Buffering", "no" as StaticString)
+        addContext(to: &head, revision: revision, traits: traits, context: context)
+        if traits.flags.contains(.isHead) { head.body = [] }
+        return head
+    }
+
+    /// The refusal of a stream for browsers, which never try again after an error status: a stream that says
+    /// why and ends, so that they come back in a while. Nil for what would not get better by that.
+    func streamOfRefusal(_ problem: Problem, _ context: AnswerContext?) -> HTTP.Response? {
+        let status = problem.code.entry.status
+        guard status >= 500 || status == 429 else { return nil }
+        let pause = "retry: \(max(1, problem.retryAfter ?? 1) * 1000)\n"
+        var response = HTTP.Response(
+            status: 200, contentType: "text/event-stream",
+            body: Array(pause.utf8) + line(problem, .events, context: context))
+        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        response.addField("Cache-Control", "no-store" as StaticString)
+        response.closes = problem.closes
+        return response
+    }
+
+    /// The last piece of a stream that ends for a reason.
+    package func lastLine(_ problem: Problem, _ format: WatchFormat, context: AnswerContext) -> [UInt8] {
+        line(problem, format, context: context)
+    }
+
+    func line(_ problem: Problem, _ format: WatchFormat, context: AnswerContext?) -> [UInt8] {
+        watchLine("error", format) { json in
+            json.name("error")
+            write(problem, context: context, to: &json)
+        }
+    }
+}

@@ -1,0 +1,141 @@
+#include "CWebUI.h"
+
+#pragma clang diagnostic ignored "-Wc23-extensions"
+
+static const unsigned char index_html[] = {
+#embed "page/index.html"
+};
+static const unsigned char style_css[] = {
+#embed "page/style.css"
+};
+static const unsigned char icon_svg[] = {
+#embed "page/icon.svg"
+};
+static const unsigned char algorithms_js[] = {
+#embed "page/algorithms.js"
+};
+static const unsigned char api_js[] = {
+#embed "page/api.js"
+};
+static const unsigned char bytes_js[] = {
+#embed "page/bytes.js"
+};
+static const unsigned char cluster_js[] = {
+#embed "page/cluster.js"
+};
+static const unsigned char coordination_js[] = {
+#embed "page/coordination.js"
+};
+static const unsigned char diagram_js[] = {
+#embed "page/diagram.js"
+};
+static const unsigned char difference_js[] = {
+#embed "page/difference.js"
+};
+static const unsigned char faults_js[] = {
+#embed "page/faults.js"
+};
+static const unsigned char figures_js[] = {
+#embed "page/figures.js"
+};
+static const unsigned char findings_js[] = {
+#embed "page/findings.js"
+};
+static const unsigned char html_js[] = {
+#embed "page/html.js"
+};
+static const unsigned char key_js[] = {
+#embed "page/key.js"
+};
+static const unsigned char keys_js[] = {
+#embed "page/keys.js"
+};
+static const unsigned char lists_js[] = {
+#embed "page/lists.js"
+};
+static const unsigned char live_js[] = {
+#embed "page/live.js"
+};
+static const unsigned char main_js[] = {
+#embed "page/main.js"
+};
+static const unsigned char messages_js[] = {
+#embed "page/messages.js"
+};
+static const unsigned char metrics_js[] = {
+#embed "page/metrics.js"
+};
+static const unsigned char past_js[] = {
+#embed "page/past.js"
+};
+static const unsigned char picture_js[] = {
+#embed "page/picture.js"
+};
+static const unsigned char plot_js[] = {
+#embed "page/plot.js"
+};
+static const unsigned char steps_js[] = {
+#embed "page/steps.js"
+};
+static const unsigned char strip_js[] = {
+#embed "page/strip.js"
+};
+static const unsigned char table_js[] = {
+#embed "page/table.js"
+};
+static const unsigned char tree_js[] = {
+#embed "page/tree.js"
+};
+static const unsigned char words_js[] = {
+#embed "page/words.js"
+};
+static const unsigned char work_js[] = {
+#embed "page/work.js"
+};
+static const unsigned char alerts_yaml[] = {
+#embed "monitoring/alerts.yaml"
+};
+static const unsigned char dashboard_json[] = {
+#embed "monitoring/dashboard.json"
+};
+
+#define FILE(name, array) {name, array, sizeof array}
+
+static const struct parley_page_file files[] = {
+    FILE("index.html", index_html),
+    FILE("style.css", style_css),
+    FILE("icon.svg", icon_svg),
+    FILE("algorithms.js", algorithms_js),
+    FILE("api.js", api_js),
+    FILE("bytes.js", bytes_js),
+    FILE("cluster.js", cluster_js),
+    FILE("coordination.js", coordination_js),
+    FILE("diagram.js", diagram_js),
+    FILE("difference.js", difference_js),
+    FILE("faults.js", faults_js),
+    FILE("figures.js", figures_js),
+    FILE("findings.js", findings_js),
+    FILE("html.js", html_js),
+    FILE("key.js", key_js),
+    FILE("keys.js", keys_js),
+    FILE("lists.js", lists_js),
+    FILE("live.js", live_js),
+    FILE("main.js", main_js),
+    FILE("messages.js", messages_js),
+    FILE("metrics.js", metrics_js),
+    FILE("past.js", past_js),
+    FILE("picture.js", picture_js),
+    FILE("plot.js", plot_js),
+    FILE("steps.js", steps_js),
+    FILE("strip.js", strip_js),
+    FILE("table.js", table_js),
+    FILE("tree.js", tree_js),
+    FILE("words.js", words_js),
+    FILE("work.js", work_js),
+    FILE("/alerts.yaml", alerts_yaml),
+    FILE("/dashboard.json", dashboard_json),
+};
+
+const struct parley_page_file *parley_page_files(void) { return files; }
+
+unsigned long parley_page_count(void) { return sizeof files / sizeof *files; }

@@ -1,0 +1,79 @@
+import Cryptography
+// Passwords are hashed on a thread of their own, one after the other: that takes long on purpose, and must
+// cost the one who guesses, not the node.
+import Platform
+import Primitives
+import Store
+
+/// A password to be hashed.
+struct PasswordJob: Sendable {
+    /// By what the request is found again that waits for it.
+    let ticket: UInt64
+    let password: Sealed
+    /// What it is compared with; nil: it is a new one.
+    let form: PasswordForm?
+}
+
+/// What came of it.
+struct PasswordResult: Sendable {
+    let ticket: UInt64
+    /// Whether it was the right one, or the hash could be made.
+    let isRight: Bool
+    /// The hash of a new one.
+    var hash: Sealed?
+    /// For the node's log: why the password could not be checked.
+    var warning: String?
+}
+
+/// The thread and what it owns.
+struct PasswordLoop: ~Copyable {
+    /// Nil ends the thread.
+    private let inbox: Mailbox<PasswordJob?>
+    private let reports: Mailbox<NodeInput>
+    /// The memory that one check may take.
+    private let maxMemory: Int
+
+    init(inbox: Mailbox<PasswordJob?>, reports: Mailbox<NodeInput>, maxMemory: Int) {
+        (self.inbox, self.reports, self.maxMemory) = (inbox, reports, maxMemory)
+    }
+
+    consuming func run() {
+        try? CurrentThread.lowerPriority()
+        var batch: [PasswordJob?] = []
+        var quietUntil = Instant.zero
+        while true {
+            inbox.wait(until: .never, into: &batch)
+            for job in batch {
+                guard let job else { return }
+                var result = Self.result(of: job, maxMemory: maxMemory)
+                // Any client can cause the warning.
+                if Clock.now() < quietUntil { result.warning = nil }
+                if result.warning != nil { quietUntil = Clock.now() + .seconds(60) }
+                reports.deliver(.password(result))
+            }
+            batch.removeAll(keepingCapacity: true)
+        }
+    }
+
+    static func result(of job: PasswordJob, maxMemory: Int = .max) -> PasswordResult {
+        if let stored = job.form, stored.memoryBytes > maxMemory {
+            // Takes as long as any wrong password, so that the response reveals nothing about the user.
+            _ = result(of: PasswordJob(ticket: job.ticket, password: job.password, form: nil))
+            let warning =
+                "rejected a password unchecked: its stored hash takes \(stored.memoryBytes >> 20) MiB, and "
+                + "--memory-limit allows \(maxMemory >> 20) MiB; set a new password for the user "
+                + "(parley audit shows which)"
+            return PasswordResult(ticket: job.ticket, isRight: false, warning: warning)
+        }
+        var form = job.form ?? PasswordForm(salt: Secret.random(16), hash: [])
+        let hash = Secret.scrypt(
+            job.password.bytes, salt: form.salt, cost: form.cost, blocks: form.blocks, lanes: form.lanes,
+            count: job.form?.hash.count ?? 32)
+        guard let hash else { return PasswordResult(ticket: job.ticket, isRight: false) }
+        guard job.form == nil else {
+            return PasswordResult(ticket: job.ticket, isRight: Secret.isSame(hash, form.hash))
+        }
+        form.hash = hash
+        return PasswordResult(ticket: job.ticket, isRight: true, hash: Sealed(Array(form.text.utf8)))
+    }
+}

@@ -1,0 +1,247 @@
+// Backups that a node writes by itself, every so often, best to another machine.
+import API
+import Consensus
+import Diagnostics
+import NodeCore
+import Platform
+public import Primitives
+import Replication
+import Store
+import Telemetry
+
+/// Which backups a node keeps by itself.
+public struct KeptBackups: Sendable {
+    /// Where, as the operator says it.
+    let place: String
+    /// Nil: a directory.
+    private let bucket: BucketSettings?
+    /// How often one is written.
+    let interval: Instant.Span
+    let retention: BackupRetention
+
+    /// Backups in a directory, which is created if it is missing, or at the URL of a bucket, for which the
+    /// `AWS_…` variables are read.
+    public init(
+        to place: String, every interval: Instant.Span, count: Int, variables: VariableLookup
+    ) throws(StartError) {
+        guard !place.isEmpty else { throw .usage("--backup-to is empty: give a directory or a bucket") }
+        guard !place.utf8.contains(where: { $0 < 32 }) else {
+            throw .usage("--backup-to has a control character, such as a Windows line ending")
+        }
+        (self.place, self.interval) = (place, interval)
+        retention = BackupRetention(count: count, interval: interval)
+        guard place.firstRange(of: "://") != nil else {
+            bucket = nil
+            return
+        }
+        do throws(BackupError) {
+            bucket = try BucketSettings(place, variables: variables)
+        } catch {
+            // The URL is left out: it may hold a password.
+            throw .usage("--backup-to: \(error)")
+        }
+    }
+
+    /// How often changes are copied: sixty times as often as backups are written, but once a second at most.
+    var changesInterval: Instant.Span {
+        max(.seconds(1), Instant.Span(nanoseconds: interval.nanoseconds / 60))
+    }
+
+    func open() throws -> any BackupPlace {
+        if let bucket { Bucket(bucket) } else { try BackupFolder(place) }
+    }
+}
+
+/// A full backup that incremental files can follow.
+struct BackupBase: Sendable {
+    /// What a file system needs beyond a backup's own bytes.
+    static let spareBytes = 64 << 10
+
+    let id: BaseID
+    let bytes: Int
+}
+
+/// The progress of a full backup.
+enum KeptBackup: Sendable {
+    /// The destination was listed. `copied` is the last entry in this node's incremental files; `isFirst`
+    /// means that it has no full backup there.
+    case began(BackupBase, copied: LogIndex?, isFirst: Bool)
+    /// The backup is there. `untagged` counts the files of earlier releases with this node's name.
+    case finished(BackupBase, retentionFailure: String?, untagged: Int)
+}
+
+/// How far the node is with them.
+struct BackupClock {
+    /// After a failure the next one is tried that soon.
+    static let pause = Instant.Span.seconds(60)
+    /// A node may be out of service for so long, as in an election, before its backups count as failed.
+    static let grace = Instant.Span.seconds(5)
+
+    let plan: KeptBackups
+    /// See ``BackupOwner/writer``; set before the node runs.
+    var writer: UInt64 = 0
+    /// When the node next checks whether it is current and a backup is due.
+    var next: Instant
+    var due: Instant
+    /// When the last one became due.
+    var dueSince = (instant: Instant.zero, time: WallTime(milliseconds: 0))
+    /// The entry that the one which is due has to hold; nil until it is due.
+    var wanted: LogIndex?
+    var isCopying = false
+    /// The newest backup that is written or being written; nil after a failure that leaves none.
+    var base: BackupBase?
+    /// The newest one that this process has completed.
+    var written: BackupBase?
+    /// Whether the destination had no backup of this node when the last one began.
+    var isFirst = false
+    var lastSuccess: Instant?
+    var notCurrentSince: Instant?
+    /// Whether the log does not reach back to the last changes that were copied.
+    var hasGap = false
+    var isOverdue = false
+    var staleFailure, copyFailure, changesFailure, retentionFailure: String?
+
+    init(plan: KeptBackups, next: Instant) { (self.plan, self.next, due) = (plan, next, next) }
+
+    /// Why the backups can't be relied on; nil if they can.
+    var failure: String? { staleFailure ?? copyFailure ?? changesFailure }
+
+    func figures(since start: Instant, at now: Instant) -> BackupFigures {
+        BackupFigures(
+            place: plan.place, interval: plan.interval, failure: failure, age: lastSuccess.map { now - $0 },
+            uptime: now - start, retentionFailure: retentionFailure)
+    }
+}
+
+extension NodeLoop {
+    func backupOwner(_ clock: BackupClock) -> BackupOwner {
+        BackupOwner(node: configuration.name, writer: clock.writer, history: node.replica.keyspace.historyID)
+    }
+
+    /// Why this node's state may not be the cluster's: the checks of `/readyz` that can mean that.
+    private var reasonNotCurrent: String? {
+        status().checks.first {
+            !$0.isPassing && $0.probes.contains(.readyz) && !["disk", "vote", "draining"].contains($0.name)
+        }?.reason
+    }
+
+    /// Has a backup written when it is time, with everything that was there then.
+    func progressKeptBackups() {
+        guard let next = backupClock?.next, next <= now, var clock = backupClock else { return }
+        defer { backupClock = clock }
+        clock.next = now + .seconds(1)
+        let isOverdue = clock.figures(since: startedAt, at: now).isOverdue
+        if isOverdue, !clock.isOverdue, clock.failure == nil {
+            report(.warning("no backup in \(clock.plan.place): it is overdue, and still being written"))
+        }
+        clock.isOverdue = isOverdue
+        guard checkCurrency(&clock) else {
+            // A node that has just started is current in a moment.
+            if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
+            return
+        }
+        guard !clock.isCopying else { return }
+        guard clock.due <= now else {
+            clock.next = min(clock.next, clock.due)
+            return
+        }
+        if clock.wanted == nil {
+            (clock.wanted, clock.dueSince) = (node.replica.keyspace.appliedIndex, (now, wall))
+        }
+        let newest = node.replica.checkpoint.position
+        guard let wanted = clock.wanted, newest.index >= wanted else {
+            node.wantCheckpoint(at: now, wall: wall)
+            clock.next = now + .milliseconds(250)
+            if now - clock.dueSince.instant > BackupClock.pause {
+                fail(&clock, "no snapshot could be written")
+            }
+            return
+        }
+        // From here on an earlier time means that another backup was asked for meanwhile.
+        (clock.wanted, clock.isCopying, clock.due) = (nil, true, .never)
+        let job = BackupJob(
+            position: newest, plan: clock.plan, owner: backupOwner(clock), time: clock.dueSince.time,
+            changesSince: keptChanges?.writingSince
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
+        backups.deliver(.keep(job))
+    }
+
+    /// A node that is not current writes no full backup: it would look fresh, and push out older ones.
+    private func checkCurrency(_ clock: inout BackupClock) -> Bool {
+        guard let reason = reasonNotCurrent else {
+            if clock.staleFailure != nil { report(.notice("this node is current again: backups resume")) }
+            (clock.notCurrentSince, clock.staleFailure) = (nil, nil)
+            return true
+        }
+        let since = clock.notCurrentSince ?? now
+        (clock.notCurrentSince, clock.wanted) = (since, nil)
+        guard now - since >= BackupClock.grace else { return false }
+        let failure = "this node may not have the cluster's current state: \(reason)"
+        if clock.staleFailure == nil { report(.warning("no backup in \(clock.plan.place): \(failure)")) }
+        clock.staleFailure = failure
+        return false
+    }
+
+    /// A backup has begun or was written, or why it was not.
+    func takeKept(_ progress: KeptBackup?, _ failure: String?) {
+        guard var clock = backupClock else { return }
+        defer { backupClock = clock }
+        switch progress {
+        case nil: fail(&clock, failure ?? "")
+        case .began(let base, let copied, let isFirst):
+            (clock.base, clock.isFirst) = (base, isFirst)
+            beginChanges(after: base, copied: clock.hasGap ? nil : copied)
+            if clock.hasGap { (clock.hasGap, clock.changesFailure) = (false, nil) }
+        case .finished(let base, let retentionFailure, let untagged):
+            let place = clock.plan.place
+            if clock.copyFailure != nil { report(.notice("a backup was written to \(place) again")) }
+            if let retentionFailure, clock.retentionFailure == nil {
+                report(.warning("expired backups in \(place) can't be deleted: \(retentionFailure)"))
+            }
+            if untagged > 0, clock.written == nil {
+                report(
+                    .notice(
+                        "\(untagged) files in \(place) are from an earlier release and may be another "
+                            + "cluster's, so retention leaves them: delete them when they have expired"
+                    ))
+            }
+            (clock.copyFailure, clock.retentionFailure, clock.isOverdue) = (nil, retentionFailure, false)
+            (clock.written, clock.lastSuccess, clock.isCopying) = (base, now, false)
+            clock.due = min(clock.due, clock.dueSince.instant + clock.plan.interval)
+            clock.next = min(clock.next, clock.due)
+            keptChanges?.maySkip = clock.changesFailure != nil
+        }
+    }
+
+    private func fail(_ clock: inout BackupClock, _ reason: String) {
+        report(.warning("no backup in \(clock.plan.place): \(reason)"))
+        (clock.copyFailure, clock.wanted, clock.isCopying) = (reason, nil, false)
+        clock.base = clock.written ?? (clock.isFirst ? nil : clock.base)
+        clock.due = now + min(BackupClock.pause, clock.plan.interval)
+    }
+}
+
+/// The series of these backups.
+struct BackupMetrics {
+    private let failed, retentionFailed, age, interval: Metrics.Gauge
+
+    init(_ metrics: inout Metrics) {
+        failed = metrics.gauge(
+            "parley_backup_failed",
+            help: "1 if the last backup or incremental file failed, is overdue, or the node is not current.")
+        retentionFailed = metrics.gauge(
+            "parley_backup_retention_failed", help: "1 if expired backups could not be deleted.")
+        age = metrics.gauge(
+            "parley_backup_age_seconds",
+            help: "Time since the last backup, or the start of the node; 0 if it keeps none.")
+        interval = metrics.gauge(
+            "parley_backup_interval_seconds", help: "Time between two backups; 0 if the node keeps none.")
+    }
+
+    func set(_ clock: BackupClock, since start: Instant, at now: Instant, in metrics: inout Metrics) {
+        metrics.set(failed, to: clock.failure != nil || clock.isOverdue ? 1 : 0)
+        metrics.set(retentionFailed, to: clock.retentionFailure != nil ? 1 : 0)
+        metrics.set(age, to: (now - (clock.lastSuccess ?? start)).seconds)
+        metrics.set(interval, to: clock.plan.interval.seconds)
+    }
+}

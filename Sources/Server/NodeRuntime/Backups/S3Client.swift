@@ -1,0 +1,162 @@
+import Cryptography
+// Signed requests to a store with the interface of Amazon's S3, with bounded retries.
+import Curl
+import Platform
+import Primitives
+
+/// A request that the store rejected or did not answer.
+struct S3Error: Error, CustomStringConvertible {
+    /// The HTTP status; 0 without a response.
+    var status = 0
+    /// The store's error code, such as `AccessDenied`.
+    var code = ""
+    let description: String
+    var retryAfter: Instant.Span?
+
+    /// Whether the store is throttling or has failed. It may report that in the body of a 200 response.
+    var isTransient: Bool {
+        [200, 408, 429].contains(status) || status >= 500 && status != 501
+            || ["RequestTimeout", "SlowDown", "BadDigest", "OperationAborted"].contains(code)
+    }
+}
+
+/// As much of XML as S3's responses need.
+struct S3Document {
+    let text: String
+
+    /// Returns the unescaped text of all elements with this name.
+    func values(_ name: String) -> [String] {
+        text.split(separator: "<\(name)>", omittingEmptySubsequences: false).dropFirst().map {
+            Self.unescaped($0.prefix { $0 != "<" })
+        }
+    }
+
+    func value(_ name: String) -> String? { values(name).first.flatMap { $0.isEmpty ? nil : $0 } }
+
+    func has(_ name: String) -> Bool {
+        [">", " ", "/"].contains { text.firstRange(of: "<\(name)\($0)") != nil }
+    }
+
+    static func escaped(_ text: String) -> String {
+        text.map { $0 == "&" ? "&amp;" : $0 == "<" ? "&lt;" : $0 == ">" ? "&gt;" : String($0) }.joined()
+    }
+
+    private static func unescaped(_ text: Substring) -> String {
+        let parts = text.split(separator: "&", omittingEmptySubsequences: false)
+        return parts.dropFirst().reduce(into: String(parts[0])) { result, part in
+            let entity = part.prefix { $0 != ";" }
+            if let character = character(entity) {
+                result += String(character) + part.dropFirst(entity.count + 1)
+            } else {
+                result += "&\(part)"
+            }
+        }
+    }
+
+    private static func character(_ entity: Substring) -> Character? {
+        let named: [Substring: Character] = ["amp": "&", "lt": "<", "gt": ">", "quot": "\"", "apos": "'"]
+        guard entity.hasPrefix("#") else { return named[entity] }
+        let number =
+            entity.hasPrefix("#x") ? UInt32(entity.dropFirst(2), radix: 16) : UInt32(entity.dropFirst())
+        return number.flatMap { Unicode.Scalar($0) }.map { Character($0) }
+    }
+}
+
+/// Belongs to one thread.
+final class S3Client {
+    struct Request {
+        /// S3's name for it, which error messages give so that a missing permission can be found.
+        let action: String
+        let method: String
+        let url: String
+        var query: [String: String] = [:]
+        var body: [UInt8]?
+        /// How often it is sent while the store throttles or fails.
+        var attempts = 7
+    }
+
+    /// How often a request without any response is sent: each attempt may take the whole timeout.
+    private static let attemptsWithoutResponse = 4
+
+    private let source: S3CredentialSource
+    private let region: String
+    private var files = ClientFiles()
+    private var client = HTTPClient()
+    /// The credentials that ``client`` signs with.
+    private var credentials: S3Credentials?
+
+    init(credentials source: S3CredentialSource, region: String, authorities: String?) {
+        (self.source, self.region) = (source, region)
+        files.authorities = authorities
+    }
+
+    /// Exponential backoff with jitter, or the store's `Retry-After`, and never more than ten seconds.
+    static func backoff(after attempt: Int, retryAfter: Instant.Span?, random: UInt64) -> Instant.Span {
+        let limit = min(250 << min(attempt - 1, 5), 5_000)
+        let jittered = Instant.Span.milliseconds(limit - Int(random % UInt64(limit / 2)))
+        return min(max(jittered, retryAfter ?? .zero), .seconds(10))
+    }
+
+    @discardableResult
+    func send(_ request: Request) throws(S3Error) -> (document: S3Document, etag: String?) {
+        var attempt = 0
+        while true {
+            attempt += 1
+            do throws(S3Error) {
+                return try sendOnce(request)
+            } catch {
+                let wasRotated = [400, 403].contains(error.status) && (try? source.load()) != credentials
+                let mayRetry =
+                    error.status == 0
+                    ? attempt < Self.attemptsWithoutResponse : error.isTransient || wasRotated
+                guard mayRetry, attempt < request.attempts else { throw error }
+                CurrentThread.sleep(
+                    for: Self.backoff(after: attempt, retryAfter: error.retryAfter, random: Entropy.seed()))
+            }
+        }
+    }
+
+    private func sendOnce(_ request: Request) throws(S3Error) -> (document: S3Document, etag: String?) {
+        let answer: HTTPAnswer
+        do {
+            let current = try source.load()
+            if current != credentials {
+                let signer = HTTPSigner(key: current.key, secret: current.secret, region: region)
+                client = HTTPClient(signer: signer, files: files)
+                credentials = current
+            }
+            answer = try client.perform(Self.call(for: request, token: current.token))
+        } catch { throw S3Error(description: "\(error) (\(request.action))") }
+        let document = S3Document(text: String(decoding: answer.body, as: UTF8.self))
+        if answer.status < 300, !document.has("Error") { return (document, answer.field("etag")) }
+        let code = document.value("Code")
+        var words = ["\(answer.status)", code, document.value("Message").map { String($0.prefix(300)) }]
+        words.append("(\(request.action))")
+        if let actual = answer.field("x-amz-bucket-region") ?? document.value("Region"), actual != region {
+            words.append("- the bucket is in the region \(actual), not \(region)")
+        }
+        throw S3Error(
+            status: answer.status, code: code ?? "",
+            description: words.compactMap { $0 }.joined(separator: " "),
+            retryAfter: answer.field("retry-after").flatMap { UInt16($0) }.map { .seconds(Int($0)) })
+    }
+
+    private static func call(for request: Request, token: String?) -> HTTPCall {
+        // Older releases of libcurl sign the query as it is given, so it has to be canonical.
+        let query = request.query.sorted { $0.key < $1.key }.map { "\($0.key)=\(percentEncoded($0.value))" }
+        let url = query.isEmpty ? request.url : "\(request.url)?\(query.joined(separator: "&"))"
+        var call = HTTPCall(request.method, url, body: request.body)
+        call.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
+        if let token { call.headers.append(("x-amz-security-token", token)) }
+        if request.body != nil { call.headers.append(("Content-Type", "application/octet-stream")) }
+        // The store verifies it, and Object Lock requires it.
+        if request.method == "PUT", let digest = request.body.flatMap(Secret.md5) {
+            var text: [UInt8] = []
+            Base64.encode(digest, into: &text)
+            call.headers.append(("Content-MD5", String(decoding: text, as: UTF8.self)))
+        }
+        call.connectTimeout = .seconds(10)
+        call.timeout = .seconds(300)
+        return call
+    }
+}

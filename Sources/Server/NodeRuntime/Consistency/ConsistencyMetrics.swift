@@ -1,0 +1,34 @@
+import Diagnostics
+import NodeCore
+import Primitives
+import Telemetry
+
+/// The series on the comparison of states, and on being out of service.
+struct ConsistencyMetrics {
+    private let outOfService, diverged, comparisons, age: Metrics.Gauge
+
+    init(_ metrics: inout Metrics) {
+        outOfService = metrics.gauge(
+            "parley_out_of_service", help: "1 if the node rejects clients because of its data.")
+        diverged = metrics.gauge(
+            "parley_state_diverged",
+            help: "1 if this replica differs from the majority, or replicas differ without a majority.")
+        comparisons = metrics.gauge(
+            in: metrics.family(
+                "parley_state_comparisons_total", .total,
+                help: "Times that this replica's digest was compared with another one's."))
+        age = metrics.gauge(
+            "parley_state_comparison_age_seconds",
+            help: "Time since the last of them, or the node's start; 0 if none is possible.")
+    }
+
+    func set(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?, in metrics: inout Metrics)
+    {
+        var hasDiverged = figures.mismatchIndex != nil
+        if case .diverged = reason { hasDiverged = true }
+        metrics.set(outOfService, to: reason == nil ? 0 : 1)
+        metrics.set(diverged, to: hasDiverged ? 1 : 0)
+        metrics.set(comparisons, to: Int(clamping: count))
+        metrics.set(age, to: figures.age.seconds)
+    }
+}

@@ -1,0 +1,111 @@
+import Cryptography
+import Links
+import Primitives
+
+/// Encrypts and authenticates datagrams. The layout is in the documentation of `Links`.
+///
+/// Each sender derives a key from a random salt and counts its nonces, so a restart repeats no nonce.
+struct DatagramCipher: ~Copyable {
+    /// The first byte of an encrypted datagram.
+    static let version: UInt8 = 2
+
+    private struct SessionKey {
+        /// The index in ``keys`` of the key that it was derived from.
+        let origin: Int
+        let salt: UInt64
+        let key: [UInt8]
+    }
+
+    /// The first one encrypts; any of them decrypts, so that they can be rotated.
+    var keys: [[UInt8]] = [] { didSet { if keys != oldValue { (sending, receiving) = ([:], [:]) } } }
+    /// Whether a peer is answered under the key that it uses itself, rather than the first.
+    var followsPeers = false
+
+    private let cluster: UInt64
+    private let own: NodeID
+    private var aead = AEAD()
+    private var sending: [Int: SessionKey] = [:]
+    private var counter: UInt32
+    /// The key of each peer's last authentic datagram.
+    private var receiving: [NodeID: SessionKey] = [:]
+
+    init(cluster: UInt64, own: NodeID, counter: UInt32 = 0) {
+        (self.cluster, self.own, self.counter) = (cluster, own, counter)
+    }
+
+    /// Returns nil if there is no key.
+    mutating func seal(_ content: [UInt8], for service: DatagramService, to receiver: NodeID) -> [UInt8]? {
+        guard !keys.isEmpty else { return nil }
+        counter &+= 1
+        if counter == 0 { sending = [:] }
+        let origin = followsPeers ? receiving[receiver]?.origin ?? 0 : 0
+        let session = sending[origin] ?? derive(from: origin, sender: own, salt: Self.randomSalt())
+        sending[origin] = session
+        var writer = ByteWriter(capacity: DatagramSeal.longestDatagram)
+        writer.byte(Self.version)
+        writer.counter(own)
+        writer.fixed(session.salt)
+        writer.fixed(counter)
+        let plaintext = [service.rawValue] + content
+        writer.raw(
+            aead.seal(
+                plaintext, key: session.key, nonce: Self.nonce(counter), associated: Self.name(receiver)))
+        return writer.take()
+    }
+
+    /// Decrypts a datagram that begins with ``version`` and comes from one of `peers`.
+    mutating func open(_ bytes: ArraySlice<UInt8>, from peers: Set<NodeID>) throws(DatagramRefusal)
+        -> Datagram
+    {
+        var reader = ByteReader(bytes.dropFirst())
+        guard let sender = try? reader.counter(NodeID.self), let salt = try? reader.fixed(UInt64.self),
+            let counter = try? reader.fixed(UInt32.self),
+            (0...Datagram.longest).contains(reader.rest.count - AEAD.tagLength - 1)
+        else { throw .malformed }
+        guard peers.contains(sender) else { throw .misdirected }
+        guard !keys.isEmpty else { throw .unsealed }
+        let known = receiving[sender].flatMap { $0.salt == salt ? [$0] : nil }
+        for session in known ?? keys.indices.map({ derive(from: $0, sender: sender, salt: salt) }) {
+            let plaintext = aead.open(
+                reader.rest, key: session.key, nonce: Self.nonce(counter), associated: Self.name(own))
+            guard let plaintext else { continue }
+            receiving[sender] = session
+            guard let service = DatagramService(rawValue: plaintext[0]) else { throw .service }
+            return Datagram(sender: sender, service: service, content: Array(plaintext.dropFirst()))
+        }
+        throw .seal
+    }
+
+    mutating func forget(_ peer: NodeID) { receiving[peer] = nil }
+
+    private func derive(from origin: Int, sender: NodeID, salt: UInt64) -> SessionKey {
+        var writer = ByteWriter(capacity: 48)
+        writer.raw("parley datagram key".utf8)
+        for number in [cluster, sender.rawValue, salt] { writer.fixed(number) }
+        return SessionKey(origin: origin, salt: salt, key: Secret.hmac(writer.take(), key: keys[origin]))
+    }
+
+    private static func randomSalt() -> UInt64 { Secret.random(8).reduce(0) { $0 << 8 | UInt64($1) } }
+
+    private static func nonce(_ counter: UInt32) -> [UInt8] {
+        (0..<12).map { UInt8(truncatingIfNeeded: counter >> (8 * $0)) }
+    }
+
+    private static func name(_ node: NodeID) -> [UInt8] {
+        (0..<8).map { UInt8(truncatingIfNeeded: node.rawValue >> (8 * $0)) }
+    }
+}
+
+/// How a node protects its datagrams at present.
+struct DatagramPolicy: Equatable {
+    /// See ``DatagramCipher/keys``.
+    var keys: [[UInt8]] = []
+    /// Whether nothing is sent in clear, except to ``clearPeers``.
+    var encrypts = false
+    /// The peers that can't decrypt, being below format level 3.
+    var clearPeers: Set<NodeID> = []
+    /// Whether datagrams in clear are accepted.
+    var acceptsClear = true
+    /// Whether some peers may have a cluster key and others none.
+    var isChangeover = false
+}

@@ -1,0 +1,288 @@
+import API
+import Clocks
+import Consensus
+import Curl
+import Gossip
+import HTTP
+import HTTPServer
+import Links
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import WAL
+import WatchProtocol
+import Watches
+import Wire
+
+/// How ``runNode(_:admit:onEvent:)`` ended.
+public enum NodeExit: Sendable {
+    /// The node was asked to stop, and has handed over.
+    case stopped
+    /// It was asked to stop while a thread still prepared its data directory.
+    case interrupted
+}
+
+/// Runs one node until it is told to stop by SIGTERM or SIGINT and has handed over, or until it can't go on.
+///
+/// `report` is called on the node's own thread and must not block. Throws a ``StartError``,
+/// ``ClusterUnavailable``, or what `admit` throws.
+public func runNode(
+    _ configuration: NodeConfiguration, admit: @escaping Admission,
+    onEvent report: @escaping @Sendable (NodeNews) -> Void
+) throws -> NodeExit {
+    SignalSource.ignoreBrokenPipes()
+    SignalSource.ignoreChildren()
+    let keyring = try starting { try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys) }
+    let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
+    var isRestart = false
+    while true {
+        if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
+        report(
+            .notice("a cluster is running already, and this node holds nothing: it starts as a member of it"))
+        try starting { try DataFolder.disown(configuration.dataDirectory, on: PosixDisk()) }
+        isRestart = true
+    }
+}
+
+/// Returns nil if the node holds nothing and has to start again.
+private func start(
+    _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
+    _ report: @escaping @Sendable (NodeNews) -> Void
+) throws -> NodeExit? {
+    let signals = try starting { try SignalSource([.terminate, .interrupt, .hangUp]) }
+    let gate = Gate(configuration, discovery.keyring)
+    let secrets = try configuration.tls.map(readSecrets)
+    let handshakes = try starting { try secrets.map { try Handshakes($0) { report(.warning($0)) } } }
+    let hasPeers = configuration.members.count > 1 || !configuration.joinURLs.isEmpty
+    for warning in secrets?.warnings(hasPeers: hasPeers) ?? [] { report(.warning(warning)) }
+    defer { handshakes?.stop() }
+    var server = try starting {
+        try makeServer(configuration, httpLimits(configuration.memory), gate, handshakes, report)
+    }
+    let socket = try starting { try UDPSocket(on: configuration.listen) }
+    var poller = try starting { try Poller() }
+    try starting { try server.register(with: poller) }
+    var inbound: [Inbound] = []
+    if try owner(of: configuration, on: PosixDisk()) != nil {
+        if !configuration.joinURLs.isEmpty {
+            report(.notice("the data directory belongs to a member already: --join is passed over"))
+        }
+    } else if isRestart || !discovery.planner.isCofounder {
+        var listener = StartupListener(configuration, discovery, gate)
+        guard let held = try listener.run(&server, &poller) else { return .interrupted }
+        inbound = held
+    }
+    try starting {
+        try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
+        try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
+    }
+    let seed = Entropy.seed()
+    let opened = try open(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
+    let roster = opened.roster
+    let restored = opened.restored
+    // What was read to get there is of no use any more.
+    Memory.trim()
+    for note in restored.notes { report(.warning(note)) }
+    let listening = Listening(
+        signals: signals, server: server, socket: socket, poller: poller, inbound: inbound)
+    do {
+        return try run(
+            configuration, roster, gate, secrets, listening, restored, discovery, seed: seed, report)
+    } catch {
+        throw error as? StartError ?? .failure("\(error)")
+    }
+}
+
+/// Reports any failure as a ``StartError``.
+private func starting<Result: ~Copyable>(_ body: () throws -> Result) throws(StartError) -> Result {
+    do {
+        return try body()
+    } catch {
+        throw error as? StartError ?? .failure("\(error)")
+    }
+}
+
+/// What a node has before its data directory is open.
+private struct Listening: ~Copyable {
+    let signals: SignalSource
+    let server: HTTPServer
+    let socket: UDPSocket
+    let poller: Poller
+    /// Requests that have arrived meanwhile.
+    let inbound: [Inbound]
+}
+
+/// Starts the search that runs beside a cofounder while it holds nothing.
+private func watchForCluster(_ discovery: Discovery, beside loop: NodeLoop) throws(SystemError)
+    -> OwnedThread?
+{
+    guard discovery.planner.isCofounder, loop.isBlank else { return nil }
+    let (stop, mailbox) = (try Mailbox<Void>(capacity: 1), loop.mailbox)
+    loop.discoveryWatch = DiscoveryWatch(discovery: discovery, stop: stop)
+    return try startThread(named: "discovery", owning: discovery) {
+        $0.watch(until: stop) { _ = mailbox.post(.clusterFound) }
+    }
+}
+
+private func readSecrets(_ files: TLSFiles) throws(StartError) -> ServerSecrets {
+    do throws(TLSError) {
+        return try ServerSecrets(files)
+    } catch {
+        throw .usage(error.description)
+    }
+}
+
+/// Larger bodies are for peers and imports only.
+private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
+    var limits = HTTP.Limits()
+    limits.bodies = memory.share(of: limits.bodies)
+    limits.bodyLimits = [
+        .init(prefix: PeerKeyring.path, bytes: 1 << 10),
+        .init(prefix: ClusterView.path, bytes: 1 << 10),
+        .init(prefix: "/peer/", bytes: 64 << 20),
+        .init(prefix: "/kv/", bytes: 2 << 20),
+        // An import is in memory several times while it is parsed.
+        .init(prefix: "/kv", bytes: min(64 << 20, memory.limit / 8)),
+    ]
+    return limits
+}
+
+/// Opens the file in which it stands who asks for what, if there is to be one.
+private func openAuditFile(
+    _ configuration: NodeConfiguration, reports: Mailbox<NodeInput>
+) throws(StartError) -> AuditFile? {
+    guard let log = configuration.auditLog else { return nil }
+    let settings = NativeAPI.Settings(
+        nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
+        version: parleyVersion)
+    return try AuditFile(log, NativeAPI(settings: settings)) { _ = reports.post(.audit($0)) }
+}
+
+/// Has the peers' names looked up, for the transport and the node.
+private func findAddresses(
+    of members: [Roster.Member], for peers: PeerTransport, _ mailbox: Mailbox<NodeInput>
+) throws(SystemError) -> AddressFinder {
+    try AddressFinder(for: members) { peer, place, found in
+        guard peers.post(.locate(peer: peer, place: place, addresses: found)) else { return false }
+        if let first = found.first { mailbox.deliver(.address(peer, first)) }
+        return true
+    } tell: {
+        mailbox.deliver(.name($0, place: $1, took: $2, isFound: $3))
+    }
+}
+
+/// The headers of every request to a peer.
+func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster, _ keyring: PeerKeyring) -> [String] {
+    var headers = [
+        "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
+        "\(NodeLoop.versionHeader): \(parleyVersion)",
+        "\(CacheBudgetPlanner.header): \(configuration.memory.limit)",
+        "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
+    ]
+    if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    return headers + keyring.headers.map { "\($0.name): \($0.value)" }
+}
+
+/// Starts the threads, runs the node loop on this one, and ends the threads.
+private func run(
+    _ configuration: NodeConfiguration, _ roster: Roster, _ gate: Gate, _ secrets: ServerSecrets?,
+    _ listening: consuming Listening, _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery,
+    seed: UInt64, _ report: @escaping @Sendable (NodeNews) -> Void
+) throws -> NodeExit? {
+    let mailbox = try Mailbox<NodeInput>(capacity: 65_536)
+    try listening.poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+    let disk = try Mailbox<LogCommand>(capacity: 65_536)
+    let checkpoints = try Mailbox<CheckpointCommand>(capacity: 4_096)
+    let longReads = try Mailbox<LongRead?>(capacity: 256)
+    let passwords = try Mailbox<PasswordJob?>(capacity: 64)
+    let backups = try Mailbox<BackupCommand>(capacity: 256)
+    let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
+    let exchange = try SecretExchange(gate.keyring, configuration, files, report)
+    let peers = try PeerTransport(headers: peerHeaders(configuration, roster, gate.keyring), files: files) {
+        mailbox.deliver(.peer($0))
+    }
+    secrets?.follow(roster)
+    let secretFiles = try SecretFiles(
+        secrets, keyFile: configuration.clusterKeyFile,
+        keys: configuration.clusterKeys, log: RedirectedOutput.standardError
+    ) { mailbox.deliver(.secrets($0)) }
+    // Whatever is kept of what was restored would stay in memory for as long as the node runs.
+    let replica = restored.takeReplica()
+    let entitlement = Entitlement(
+        own: roster.own, peers: roster.peers.map(\.id), standing: restored.standing,
+        newDisk: restored.newDisk, at: Clock.now())
+    let store = restored.checkpoints
+    let folder = restored.folder
+    let checkpointThread = try startThread(
+        named: "checkpoint",
+        owning: CheckpointLoop(
+            store: store, cluster: roster.cluster, inbox: checkpoints, reports: mailbox,
+            memory: configuration.memory.forSecondState)
+    ) { $0.run() }
+    let addresses = try findAddresses(of: roster.peers, for: peers, mailbox)
+    let auditFile = try openAuditFile(configuration, reports: mailbox)
+    let loop = NodeLoop(
+        configuration: configuration, roster: roster, gate: gate, poller: listening.poller,
+        signals: listening.signals, server: listening.server, socket: listening.socket, mailbox: mailbox,
+        disk: disk, checkpoints: checkpoints,
+        longReads: longReads, passwords: passwords, backups: backups, peers: peers, addresses: addresses,
+        auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
+        seed: seed, report: report)
+    (loop.secrets, loop.secretFiles) = (secrets, secretFiles)
+    loop.inbound = listening.inbound
+    let discoveryThread = try watchForCluster(discovery, beside: loop)
+    loop.backupClock?.writer = BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0)
+    do throws(SystemError) {
+        loop.machineToken = try MachineToken(in: configuration.dataDirectory)
+    } catch {
+        report(.warning("parley recover --administrator won't work before the next start: \(error)"))
+    }
+    let diskThread = try startThread(
+        named: "disk",
+        owning: DiskLoop(
+            log: restored.log, inbox: disk, reports: mailbox, slowness: loop.faults?.slowness)
+    ) { $0.run() }
+    let readThread = try startThread(
+        named: "long reads", owning: ReadLoop(api: loop.api, inbox: longReads, reports: mailbox)
+    ) { $0.run() }
+    let passwordThread = try startThread(
+        named: "passwords",
+        owning: PasswordLoop(
+            inbox: passwords, reports: mailbox, maxMemory: loop.api.settings.limits.passwordHashBytes)
+    ) { $0.run() }
+    let backupThread = try startThread(
+        named: "backups", owning: BackupLoop(store: store, inbox: backups, reports: mailbox)
+    ) { $0.run() }
+    report(.listening(url: roster.ownMember.clientURL))
+    for note in gate.notes { report(.warning(note)) }
+    var failure: StartError?
+    do throws(StartError) {
+        try loop.run()
+    } catch {
+        failure = error
+    }
+    _ = loop.discoveryWatch?.stop.post(())
+    secretFiles.stop()
+    peers.stop()
+    addresses.stop()
+    checkpoints.deliver(.stop)
+    disk.deliver(.stop)
+    longReads.deliver(nil)
+    passwords.deliver(nil)
+    backups.deliver(.stop)
+    checkpointThread.join()
+    diskThread.join()
+    readThread.join()
+    passwordThread.join()
+    backupThread.join()
+    discoveryThread?.join()
+    exchange.stop()
+    auditFile?.stop()
+    _ = folder.path  // The folder stays locked until here.
+    if let failure { throw failure }
+    return loop.discoveryWatch?.hasFoundCluster == true && loop.drain == nil ? nil : .stopped
+}

@@ -1,0 +1,180 @@
+import Cryptography
+import HTTP
+import Links
+import Platform
+import Store
+import Synchronization
+
+/// The credentials by which nodes recognise each other: the operator's cluster keys and the generated secret.
+///
+/// A node that lacks the secret proves its membership by its address. It reads a peer's ``SecretOffer``, and
+/// asks for a delivery; the peer sends the secret to the member's URL, never to the caller. The node accepts
+/// only a secret that matches an offer which it has read itself.
+final class PeerKeyring: Sendable {
+    static let path = "/peer/secret"
+    private static let keyHeader = "Parley-Peer-Proof"
+    private static let secretHeader = "Parley-Peer-Secret"
+
+    /// What ``SecretExchange`` has to do, by the names of the peers.
+    struct Work: Equatable {
+        var deliveries: Set<String> = []
+        /// The peers whose secret seems to differ from this node's.
+        var comparisons: Set<String> = []
+    }
+
+    struct Peer: Sendable, Equatable {
+        var url: String
+        /// False for a node that has only introduced itself: it never gets the secret.
+        var isMember: Bool
+    }
+
+    private struct State {
+        var keys: [SharedKey]
+        var keyProofs: [[UInt8]]
+        var secret: PeerSecret?
+        var isRequired = false
+        var isOutOfTouch = false
+        var expected: [SecretOffer] = []
+        var peers: [String: Peer] = [:]
+        var work = Work()
+    }
+
+    /// Receives something when there is work, or something to save.
+    let wakeups: Mailbox<Void>
+    private let name: String
+    private let state: Mutex<State>
+    private let changes = Atomic<Int>(0)
+
+    init(name: String, keys: [SharedKey]) throws(SystemError) {
+        self.name = name
+        wakeups = try Mailbox(capacity: 1)
+        state = Mutex(State(keys: keys, keyProofs: keys.map { Array($0.proof.utf8) }))
+    }
+
+    // MARK: State
+
+    /// Grows whenever the keys or the secret change, or whether it is required.
+    var version: Int { changes.load(ordering: .acquiring) }
+    var keys: [SharedKey] { state.withLock { $0.keys } }
+    var secret: PeerSecret? { state.withLock { $0.secret } }
+    /// Whether authentication is enabled as far as this node knows, in a cluster that has peer secrets.
+    var isRequired: Bool { state.withLock { $0.isRequired } }
+    /// Whether peers must show credentials although the operator has configured none. A node that is out of
+    /// touch asks for them too: authentication may have been enabled meanwhile.
+    var isEnforced: Bool { state.withLock { $0.isRequired || $0.isOutOfTouch && $0.secret != nil } }
+    var peers: [String: Peer] { state.withLock { $0.peers } }
+
+    func use(_ keys: [SharedKey]) {
+        change { ($0.keys, $0.keyProofs) = (keys, keys.map { Array($0.proof.utf8) }) }
+    }
+    func use(_ peers: [String: Peer]) { state.withLock { $0.peers = peers } }
+    func restore(_ file: PeerSecretFile) {
+        change { ($0.secret, $0.isRequired) = (file.secret, file.isRequired) }
+    }
+    func require(_ isRequired: Bool) { change { $0.isRequired = isRequired } }
+
+    func note(isOutOfTouch: Bool) { state.withLock { $0.isOutOfTouch = isOutOfTouch } }
+
+    /// Generates a secret, unless the present one is good enough.
+    func generate(isConfidential: Bool) {
+        change { state in
+            guard state.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true else { return }
+            state.secret = .generate(isConfidential: isConfidential)
+        }
+    }
+
+    private func change(_ body: (inout State) -> Void) {
+        state.withLock { body(&$0) }
+        changes.add(1, ordering: .releasing)
+        _ = wakeups.post(())
+    }
+
+    // MARK: Requests
+
+    /// The header fields of every request to a peer.
+    var headers: [(name: String, value: String)] {
+        state.withLock { state in
+            let key = state.keys.first.map { [(name: Self.keyHeader, value: $0.proof)] } ?? []
+            return key + [(name: Self.secretHeader, value: "\(name) \(state.secret?.proof ?? "none")")]
+        }
+    }
+
+    func showsKey(_ request: Request) -> Bool {
+        guard let shown = request.field("parley-peer-proof") else { return false }
+        return state.withLock { $0.keyProofs.contains { Secret.isSame(shown, $0) } }
+    }
+
+    /// Whether a request proves the secret. If it shows another one, the two are compared later.
+    func checkSecret(of request: Request) -> Bool {
+        guard let field = request.field("parley-peer-secret"), let space = field.firstIndex(of: 32) else {
+            return false
+        }
+        let proof = state.withLock { $0.secret?.proof }
+        if Secret.isSame(field[(space + 1)...], Array((proof ?? "none").utf8)) { return proof != nil }
+        compare(with: String(decoding: field[..<space], as: UTF8.self))
+        return false
+    }
+
+    // MARK: Exchange
+
+    func compare(with peer: String) {
+        let isNew = state.withLock { $0.peers[peer] != nil && $0.work.comparisons.insert(peer).inserted }
+        if isNew { _ = wakeups.post(()) }
+    }
+
+    func takeWork() -> Work {
+        state.withLock { state in
+            defer { state.work = Work() }
+            return state.work
+        }
+    }
+
+    /// Lets the next delivery of this secret replace the present one.
+    func expect(_ offer: SecretOffer) {
+        state.withLock { state in
+            state.expected.removeAll { $0.summary.fingerprint == offer.summary.fingerprint }
+            state.expected = state.expected.suffix(7) + [offer]
+        }
+    }
+
+    /// Responds to a request for ``path``. Anyone may send one: it reveals nothing and can plant nothing.
+    func respond(to request: Request) -> Response {
+        switch request.method {
+        case .get:
+            let offer = state.withLock { state in
+                state.secret.map { SecretOffer(summary: $0.summary, isRequired: state.isRequired) }
+            }
+            guard let offer else { return Response(status: 204) }
+            return Response(status: 200, contentType: "application/json", body: offer.encode())
+        case .post where request.body.elementsEqual(name.utf8): return Response(status: 409)
+        case .post:
+            return Response(
+                status: scheduleDelivery(to: String(decoding: request.body, as: UTF8.self)) ? 202 : 404)
+        case .put: return Response(status: accept(request.body) ? 204 : 403)
+        default:
+            var response = Response(status: 405)
+            response.setField("Allow", "GET, POST, PUT")
+            return response
+        }
+    }
+
+    private func scheduleDelivery(to member: String) -> Bool {
+        guard peers[member]?.isMember == true else { return false }
+        state.withLock { _ = $0.work.deliveries.insert(member) }
+        _ = wakeups.post(())
+        return true
+    }
+
+    private func accept(_ text: [UInt8]) -> Bool {
+        let fingerprint = PeerSecret.fingerprint(of: text)
+        let offer = state.withLock { $0.expected.first { $0.summary.fingerprint == fingerprint } }
+        guard let offer else { return secret?.summary.fingerprint == fingerprint }
+        change { state in
+            state.secret = PeerSecret(
+                text, createdAt: offer.summary.createdAt, isConfidential: offer.summary.isConfidential)
+            state.isRequired = state.isRequired || offer.isRequired
+            state.expected = []
+        }
+        return true
+    }
+}

@@ -1,0 +1,203 @@
+import ArgumentParser
+import CLISupport
+import Commands
+import Glibc
+import JSON
+import Linearizability
+import ParleyClient
+import Platform
+import Primitives
+
+/// Disturbs a cluster, and measures how long its clients were without it.
+struct DrillCommand: ParsableCommand {
+    static let configuration = DrillOptions.configuration
+
+    /// Clients of each node, and what they ask in a second.
+    private static let clients = 10
+    private static let rate = 400.0
+    private static let specialties: [CheckMix] = {
+        let (writer, reader) = (CheckMix(reads: 0, stale: 0), CheckMix(reads: 100, stale: 0))
+        return [writer, reader, writer, reader, CheckMix(reads: 100, stale: 100)]
+    }()
+
+    @OptionGroup var options: DrillOptions
+
+    private var span: Instant.Span { options.for.span }
+
+    func run() throws {
+        let signals = try CheckCommand.running { () throws(SystemError) in
+            try SignalSource([.terminate, .interrupt])
+        }
+        var client = ClusterClient(
+            endpoints: try Environment.process.endpoints(options.endpoints), timeout: .seconds(5),
+            carrier: CurlTransport())
+        let cluster = try Self.examine(&client)
+        let file = try options.out.map { path throws(CommandFailure) in try CheckFile(path) }
+        let plan = plan(cluster)
+        let start = try plan.startRevision(&client)
+        tell(
+            "\(options.drill.rawValue): \(options.drill.words)\(length). "
+                + "\(plan.clients) clients write and read through \(cluster.nodes.count) nodes meanwhile.")
+        let log = DrillLog { [options] in Self.tell($0, options) }
+        let (history, end) = try disturb(cluster, plan, log, signals, from: start)
+        let told = log.all
+        if let failure = told.failure { throw CheckCommand.noVerdict(failure) }
+        guard told.begun != nil else { throw CheckCommand.noVerdict("stopped before anything happened") }
+        try conclude(history, told, cluster, plan, end, file, signals)
+        if let failure = plan.clean(&client) { tell(failure) }
+    }
+
+    /// Runs the clients and what happens meanwhile. Answers when the clients ended, too.
+    private func disturb(
+        _ cluster: DrillCluster, _ plan: CheckPlan, _ log: DrillLog, _ signals: borrowing SignalSource,
+        from start: Revision
+    ) throws -> (History, end: Int64) {
+        try CheckCommand.running { () throws(SystemError) in
+            var run = try CheckRun(plan)
+            let record = run.record
+            let conductor = DrillConductor(
+                kind: options.drill, span: span, cluster: cluster, record: record, log: log)
+            let thread = try startThread(named: "conductor", owning: conductor) { $0.run() }
+            for node in cluster.nodes {
+                let watch = DrillWatch(endpoint: node.endpoint, record: record, log: log)
+                _ = try startThread(named: "watch", owning: watch) { $0.run() }
+            }
+            let ending: Result<CheckRun.Ending, SystemError>
+            do throws(SystemError) {
+                ending = .success(try run.runClients(signals: signals) { _ in })
+            } catch {
+                ending = .failure(error)
+            }
+            let end = record.time
+            record.end()
+            // Nobody leaves before the cluster is as it was.
+            thread.join()
+            _ = try ending.get()
+            for name in run.readEverything() { log.fail("\(name) gave no answer at the end") }
+            return (run.history(from: start), end)
+        }
+    }
+
+    /// Judges, tells what was found, and throws the exit code.
+    private func conclude(
+        _ history: History, _ log: DrillLog.Contents, _ cluster: DrillCluster, _ plan: CheckPlan,
+        _ end: Int64, _ file: consuming CheckFile?, _ signals: borrowing SignalSource
+    ) throws {
+        let result = try CheckCommand.running { () throws(SystemError) in
+            try CheckJudge.judge(history, budget: 12_000_000, signals: signals)
+        }
+        guard let result else { throw CheckCommand.noVerdict("stopped while judging") }
+        var path: String?
+        if case .linearizable = result.judgement.verdict, options.out == nil {
+        } else {
+            let place = try file ?? CheckFile(CheckFile.name(at: Clock.wallTime()))
+            if let failure = place.write(history) {
+                tell("cannot write \(place.path): \(failure.reason)")
+            } else {
+                path = place.path
+            }
+        }
+        let report = DrillReport(
+            drill: options.drill.rawValue, span: span, log: log,
+            nodes: zip(cluster.nodes, plan.names).map { (name: $0.name, known: $1) }, end: end,
+            check: CheckReport(
+                history: history, judgement: result.judgement, time: result.time, file: path))
+        if options.json {
+            Terminal.write(report.json)
+        } else {
+            Terminal.write(report.text, to: STDOUT_FILENO)
+        }
+        switch result.judgement.verdict {
+        case .linearizable:
+            guard report.isOver else { throw CheckCommand.noVerdict("not every node answers again") }
+        case .violation:
+            tell("the keys under \(plan.keys.prefix) are left as they are")
+            throw ExitCode(ExitStatus.failure.rawValue)
+        case .undecided(let doubt): throw CheckCommand.noVerdict("\(doubt)")
+        }
+    }
+
+    private func plan(_ cluster: DrillCluster) -> CheckPlan {
+        let seed = Entropy.seed()
+        let clients = Self.clients * cluster.nodes.count
+        return CheckPlan(
+            endpoints: cluster.nodes.map(\.endpoint), clients: clients,
+            keys: CheckKeys(
+                prefix: "parley-drill/\(hexadecimal(seed >> 32, digits: 8))/", count: max(8, clients / 8)),
+            mix: Self.specialties[0], seed: seed,
+            duration: DrillConductor.before + span + DrillConductor.after, operations: 200_000,
+            rate: Self.rate * Double(cluster.nodes.count), timeout: .seconds(1), isExclusive: false,
+            specialties: Self.specialties, patience: .milliseconds(10))
+    }
+
+    private var length: String {
+        options.drill == .handOver ? "" : ", for \(Double(span.milliseconds) / 1000) s"
+    }
+
+    private func tell(_ line: String) { Self.tell(line, options) }
+
+    /// A line on how it goes.
+    private static func tell(_ line: String, _ options: DrillOptions) {
+        Terminal.write(line + "\n", to: options.json ? STDERR_FILENO : STDOUT_FILENO)
+    }
+
+    // MARK: The cluster
+
+    /// Finds the nodes, and refuses a cluster that should not be disturbed.
+    private static func examine(
+        _ client: inout ClusterClient<CurlTransport>
+    ) throws(CommandFailure) -> DrillCluster {
+        let known = try look(&client)
+        var cluster = DrillCluster(nodes: [], voters: [])
+        for member in known.items("members") ?? [] {
+            guard let name = member.text("name"), let url = member.text("url"),
+                let endpoint = Endpoint(url)?.with(credentialsOf: client.endpoints[0])
+            else { continue }
+            cluster.nodes.append(.init(name: name, endpoint: endpoint))
+            if member.text("role") == "voter" { cluster.voters.append(name) }
+        }
+        for node in cluster.nodes { try examine(node, &client) }
+        guard cluster.voters.count > 2 else {
+            throw CheckCommand.noVerdict("a drill needs three nodes that vote, and there are not so many")
+        }
+        // After a start, and after another drill, that takes a moment.
+        let deadline = Clock.now() + .seconds(10)
+        while try look(&client).text("health") != "ok" {
+            guard Clock.now() < deadline else {
+                throw CheckCommand.noVerdict("the cluster is not well already: see `parley members`")
+            }
+            usleep(200_000)
+        }
+        return cluster
+    }
+
+    private static func look(
+        _ client: inout ClusterClient<CurlTransport>
+    ) throws(CommandFailure) -> JSONValue {
+        do throws(ClientError) {
+            return try client.succeed(Call("GET", "/cluster")).json()
+        } catch { throw CheckCommand.noVerdict("\(error)") }
+    }
+
+    /// A node must take faults, and have none.
+    private static func examine(
+        _ node: DrillCluster.Node, _ client: inout ClusterClient<CurlTransport>
+    ) throws(CommandFailure) {
+        switch client.ask(Call("GET", "/faults"), at: node.endpoint) {
+        case .failed(let reason, _): throw CheckCommand.noVerdict("\(node.name) does not answer: \(reason)")
+        case .answered(let answer):
+            let problem = Problem(answer)
+            guard problem.code != "feature_disabled" else {
+                throw CheckCommand.noVerdict(
+                    "\(node.name) takes no faults. Start the nodes with --enable-faults, on a cluster that "
+                        + "nobody needs")
+            }
+            guard answer.status == 200, let items = try? answer.json().items("items") else {
+                throw CheckCommand.noVerdict("\(node.name): \(problem)")
+            }
+            guard items.isEmpty else {
+                throw CheckCommand.noVerdict("faults act already: end them with `parley fault heal`")
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+// What a drill has found, for people and for programs.
+
+import CLISupport
+import JSON
+import Linearizability
+import Primitives
+
+/// How long clients of one node, or of all, were without an answer of one kind.
+struct DrillGap: Sendable, Equatable {
+    /// The longest time between two answers, in nanoseconds.
+    var longest: Int64
+    /// Whether there was an answer again after the cluster was put right, if anybody asked for long enough.
+    var isOver: Bool
+
+    /// The longest gap among answers at these times that ended after `begun`.
+    init(among answers: [Int64], from begun: Int64, undone: Int64, to end: Int64) {
+        let times = answers.filter { $0 <= end }.sorted()
+        longest = 0
+        var last = begun
+        for time in times + [end] {
+            if time > begun { longest = max(longest, time - last) }
+            last = time
+        }
+        isOver = end - undone < 1_000_000_000 || (times.last ?? 0) > undone
+    }
+
+    var milliseconds: Int64 { (longest + 500_000) / 1_000_000 }
+}
+
+/// What a drill has found.
+struct DrillReport: Sendable {
+    /// What clients do.
+    enum Kind: String, CaseIterable {
+        case writes, reads
+        case staleReads = "stale reads"
+
+        /// Nil for what is asked of the past: any node can tell that at any time.
+        fileprivate init?(_ action: HistoryOperation.Action) {
+            switch action {
+            case .get(_, .linearizable), .list(_, .linearizable): self = .reads
+            case .get(_, .stale), .list(_, .stale): self = .staleReads
+            case .get, .list: return nil
+            default: self = .writes
+            }
+        }
+    }
+
+    /// A line of the table: through which node, and the gaps of each kind.
+    struct Row {
+        var name: String
+        var gaps: [DrillGap]
+    }
+
+    var drill: String
+    var span: Instant.Span
+    var events: [DrillLog.Event]
+    var begun: Int64
+    private(set) var rows: [Row] = []
+    /// The longest gap of any kind through any node before anything happened, in milliseconds.
+    private(set) var usual: Int64 = 0
+    var check: CheckReport
+
+    /// Measures what the clients of these nodes saw. The nodes stand under these names in the history.
+    init(
+        drill: String, span: Instant.Span, log: DrillLog.Contents, nodes: [(name: String, known: String)],
+        end: Int64, check: CheckReport
+    ) {
+        (self.drill, self.span, self.check, events) = (drill, span, check, log.events)
+        begun = log.begun ?? end
+        let undone = log.undone ?? end
+        var answers: [String: [Kind: [Int64]]] = [:]
+        for operation in check.history.operations {
+            guard case .ok = operation.outcome, let kind = Kind(operation.action),
+                let node = operation.node, let time = operation.returned
+            else { continue }
+            answers[node, default: [:]][kind, default: []].append(time)
+        }
+        func row(_ name: String, _ known: [String]) -> Row {
+            let gaps = Kind.allCases.map { kind in
+                DrillGap(
+                    among: known.flatMap { answers[$0]?[kind] ?? [] }, from: begun, undone: undone, to: end)
+            }
+            return Row(name: name, gaps: gaps)
+        }
+        rows = nodes.map { row($0.name, [$0.known]) } + [row("any node", nodes.map(\.known))]
+        for times in answers.values.flatMap(\.values) {
+            let before = times.filter { $0 <= begun }.sorted()
+            for (one, next) in zip(before, before.dropFirst()) { usual = max(usual, next - one) }
+        }
+        usual = (usual + 500_000) / 1_000_000
+    }
+
+    /// Whether every node answers again.
+    var isOver: Bool { rows.allSatisfy { $0.gaps.allSatisfy(\.isOver) } }
+
+    /// The table and the verdict, with the evidence if there is any against the cluster.
+    var text: String {
+        let head = ["LONGEST TIME WITHOUT"] + Kind.allCases.map { $0.rawValue.uppercased() }
+        let lines = rows.map { row in
+            ["through \(row.name)"]
+                + row.gaps.map { "\($0.milliseconds) ms" + ($0.isOver ? "" : ", and not back") }
+        }
+        var text = "\n" + Terminal.table([head] + lines)
+        text += "Before the drill it was \(usual) ms at most.\n"
+        text += "\nverdict: \(CheckReport.word(check.judgement.verdict))"
+        text += " (\(check.history.operations.count) operations)\n"
+        if let file = check.file { text += "history: \(file)\n" }
+        if let example = check.judgement.verdict.counterexample { text += "\n\(example.text)" }
+        return text
+    }
+
+    /// One JSON object in one line.
+    var json: [UInt8] {
+        var json = JSONWriter()
+        json.beginObject()
+        json.field("drill", drill)
+        json.field("for_ms", span.milliseconds)
+        json.name("timeline")
+        json.beginArray()
+        for event in events {
+            json.beginObject()
+            json.field("ms", (event.time - begun) / 1_000_000)
+            json.field("event", event.words)
+            json.endObject()
+        }
+        json.endArray()
+        json.name("without")
+        json.beginArray()
+        for row in rows {
+            json.beginObject()
+            json.field("node", row.name == "any node" ? "*" : row.name)
+            for (kind, gap) in zip(["writes_ms", "reads_ms", "stale_reads_ms"], row.gaps) {
+                json.field(kind, gap.milliseconds)
+            }
+            json.field("is_back", row.gaps.allSatisfy(\.isOver))
+            json.endObject()
+        }
+        json.endArray()
+        json.field("usual_ms", usual)
+        json.field("verdict", CheckReport.word(check.judgement.verdict))
+        json.field("operations", check.history.operations.count)
+        if let file = check.file { json.field("history", file) }
+        if let example = check.judgement.verdict.counterexample { json.field("evidence", example.text) }
+        json.endObject()
+        return json.take() + [10]
+    }
+}

@@ -1,0 +1,67 @@
+import ArgumentParser
+import CLISupport
+import Commands
+import Glibc
+import Simulator
+
+/// Searches small clusters exhaustively.
+struct ExploreCommand: ParsableCommand {
+    static let configuration = ExploreOptions.configuration
+
+    @OptionGroup var options: ExploreOptions
+
+    private var search: ExploreOptions.SearchOptions { options.search }
+    private var changes: ExploreBounds { options.changes }
+
+    func validate() throws {
+        for scope in try scopes() {
+            if let problem = scope.bounds.problem { throw ValidationError("\(scope.name): \(problem)") }
+        }
+    }
+
+    func run() throws {
+        if search.list { return list() }
+        let scopes = try scopes()
+        if search.worker {
+            return ExploreWorker().run(scopes[0].bounds, states: search.states, bytes: search.memory.bytes)
+        }
+        var run = try ExploreRun(
+            scopes: scopes, arguments: changes.arguments + arguments, jobs: search.jobs,
+            minutes: search.minutes)
+        guard try run.run() else { throw ExitCode(ExitStatus.failure.rawValue) }
+    }
+
+    /// The limits, as a worker is told them.
+    private var arguments: [String] {
+        ["--states", "\(search.states)", "--memory", "\(search.memory.bytes)"]
+    }
+
+    /// What to search, with the bounds that were given.
+    func scopes() throws -> [SmallScope.Scope] {
+        var names = search.scope
+        if names.isEmpty && !changes.isEmpty { names = [SmallScope.scopes[0].name] }
+        var scopes: [SmallScope.Scope] = []
+        for name in names {
+            guard let scope = SmallScope.scopes.first(where: { $0.name == name }) else {
+                let known = SmallScope.scopes.map(\.name).joined(separator: ", ")
+                throw ValidationError("--scope: there is no \"\(name)\", only \(known)")
+            }
+            scopes.append(scope)
+        }
+        if names.isEmpty { scopes = SmallScope.scopes }
+        for place in scopes.indices { changes.apply(to: &scopes[place].bounds) }
+        return scopes
+    }
+
+    private func list() {
+        Terminal.line("Scopes:")
+        Terminal.write(
+            Terminal.table(SmallScope.scopes.map { ["  " + $0.name, $0.words] }), to: STDOUT_FILENO)
+        Terminal.line()
+        Terminal.line("Invariants:")
+        for invariant in SmallScope.invariants {
+            Terminal.line("  \(invariant.name)")
+            Terminal.line("      \(invariant.words)")
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import ArgumentParser
+import CLISupport
+import Commands
+import Platform
+import Simulator
+
+#if PARLEY_PLANTED
+    import Primitives
+#endif
+
+/// Runs simulated clusters.
+struct SimulateCommand: ParsableCommand {
+    static let configuration = SimulateOptions.configuration
+
+    @OptionGroup var options: SimulateOptions
+
+    private var runs: SimulateOptions.Runs { options.runs }
+    private var clusters: SimulateOptions.Clusters { options.clusters }
+    private var failures: SimulateOptions.Failures { options.failures }
+
+    func run() throws {
+        let reduction = try reduction()
+        try plant()
+        if clusters.profile == .lifecycle, clusters.nodes != nil || clusters.reduce != nil || failures.marks {
+            throw CommandFailure.usage("--nodes, --reduce and --marks don't apply to the lifecycle profile")
+        }
+        let trial = SimulateTrial(
+            name: clusters.profile, nodes: clusters.nodes, reduction: reduction,
+            plant: clusters.plant)
+        if failures.worker {
+            return SimulateWorker(trial: trial, countsMarks: failures.marks).run(
+                from: runs.from?.number ?? 0, count: runs.seeds ?? 1)
+        }
+        if let seed = runs.seed?.number {
+            guard try SimulateOne(trial: trial, seed: seed, tries: failures.tries).run(trace: failures.trace)
+            else { throw ExitCode(ExitStatus.failure.rawValue) }
+            return
+        }
+        let first = runs.from?.number ?? Entropy.seed()
+        var many = try SimulateMany(
+            trial: trial, first: first, count: runs.seeds ?? (runs.minutes == nil ? 100 : Int.max),
+            jobs: min(64, max(1, runs.jobs)), minutes: runs.minutes, stopsAtFirst: failures.stopAtFirst,
+            tries: failures.tries, showsMarks: failures.marks, twice: runs.twice)
+        guard try many.run() else { throw ExitCode(ExitStatus.failure.rawValue) }
+    }
+
+    private func reduction() throws(CommandFailure) -> Reduction {
+        guard let text = clusters.reduce else { return Reduction() }
+        guard let reduction = Reduction(text) else { throw .usage("--reduce: \(text) is not understood") }
+        return reduction
+    }
+
+    private func plant() throws(CommandFailure) {
+        guard let name = clusters.plant else { return }
+        #if PARLEY_PLANTED
+            guard let bug = PlantedBug.allCases.first(where: { "\($0)" == name }) else {
+                throw .usage("--plant: there is no bug \(name)")
+            }
+            PlantedBug.planted = bug
+        #else
+            throw .usage("--plant: this build has no planted bugs, so not \(name)")
+        #endif
+    }
+}
+
+extension Profile {
+    /// Nil for `lifecycle`, which has an engine of its own.
+    init?(_ name: ProfileName) {
+        switch name {
+        case .lite: self = .lite
+        case .std: self = .std
+        case .members: self = .members
+        case .scarce: self = .scarce
+        case .wide: self = .wide
+        case .long: self = .long
+        case .lifecycle: return nil
+        }
+    }
+}
+
+/// What is run for each seed.
+struct SimulateTrial {
+    var name: ProfileName
+    var nodes: Int?
+    var reduction: Reduction
+    var plant: String?
+
+    /// Nil for the lifecycle profile, as is its plan.
+    var profile: Profile? { Profile(name) }
+
+    func plan(_ seed: UInt64) -> Plan? {
+        profile.map { Plan(seed: seed, profile: $0, nodes: nodes, reduction: reduction) }
+    }
+
+    /// The arguments that mean this trial.
+    var arguments: [String] {
+        var words = ["--profile", name.rawValue]
+        if let nodes { words += ["--nodes", "\(nodes)"] }
+        if !reduction.isEmpty { words += ["--reduce", reduction.description] }
+        if let plant { words += ["--plant", plant] }
+        return words
+    }
+
+    /// The command that runs a seed again.
+    func command(_ seed: UInt64) -> String {
+        let words = arguments.map { $0.contains(";") || $0.contains("=") ? "'\($0)'" : $0 }
+        return "parley simulate --seed \(hex(seed)) " + words.joined(separator: " ")
+    }
+}
