@@ -51,6 +51,9 @@ extension NodeLoop {
     func tellFindings(_ request: Request, on connection: ConnectionID) {
         let asker = asker(in: request)
         if let asker, rejectsHistory(of: request, from: asker, on: connection) { return }
+        if gate.hasOnlyRestoreProof(request, from: server.visitor(of: connection)) {
+            return rejectUnprovenPeer(on: connection)
+        }
         guard let asker, roster.member(asker) != nil else {
             return refusePeer(connection, .misdirectedHost, "another node is meant; this is \(roster.own)")
         }

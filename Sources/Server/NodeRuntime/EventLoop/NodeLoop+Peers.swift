@@ -101,6 +101,12 @@ extension NodeLoop {
         } catch {
             return refusePeer(connection, isJSON ? .badJSON : .badRequest, error.description)
         }
+        if gate.hasOnlyRestoreProof(request, from: server.visitor(of: connection)) {
+            guard !isJSON, envelope.cluster == roster.cluster, envelope.to == roster.own,
+                node.rejectsHistory(of: envelope)
+            else { return rejectUnprovenPeer(on: connection) }
+            return refuseForeignHistory(request, from: envelope.from, on: connection)
+        }
         if discoveryWatch != nil { noteCaller(request, of: envelope.cluster, on: connection) }
         guard envelope.cluster == roster.cluster else {
             let detail = "this node belongs to cluster \(roster.cluster), the message to \(envelope.cluster)"
@@ -194,6 +200,12 @@ extension NodeLoop {
     /// Sends a request with nothing in it but what every request says. Each peer gets one when it comes:
     /// followers hardly ever talk to each other otherwise.
     func greet(_ peer: NodeID) { post(node.envelope([], 0, to: peer)) }
+
+    /// Sends the gate's response, which reveals nothing about the cluster.
+    func rejectUnprovenPeer(on connection: ConnectionID) {
+        let response = api.problem(.unprovenPeer, context: AnswerContext(revision: .zero))
+        server.respond(to: connection, response, at: now, into: &inbound)
+    }
 
     func refusePeer(_ connection: ConnectionID, _ code: ProblemCode, _ detail: String) {
         let response = api.problem(code, detail: detail, context: context())

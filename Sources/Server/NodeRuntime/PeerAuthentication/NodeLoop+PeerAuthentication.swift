@@ -15,6 +15,8 @@ struct PeerAuthenticationInputs: Equatable {
     var level = FormatLevel.first
     var mayHaveUnprovenPeers = false
     var isAuthEnabled = false
+    var accessVersion: UInt64 = 0
+    var isRestored = false
     /// Whether the node has been up to date with a leader in the last seconds.
     var isCurrent = false
 }
@@ -26,12 +28,19 @@ extension NodeLoop {
             keyring: keyring.version, levels: levels.version, isLeader: node.replica.raft.role == .leader,
             level: max(writtenLevel, node.replica.keyspace.agreedLevel),
             mayHaveUnprovenPeers: mayHaveUnprovenPeers, isAuthEnabled: node.replica.keyspace.access.isEnabled,
+            accessVersion: node.replica.keyspace.access.version,
+            isRestored: node.replica.keyspace.history.origin != nil,
             isCurrent: node.replica.raft.isReady
                 || node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
         guard inputs != peerAuthentication else { return }
         if inputs.keyring != peerAuthentication.keyring {
             // If the transport's queue is full, the next turn tries again.
             guard peers.post(.say(headers: peerHeaders(configuration, roster, keyring))) else { return }
+        }
+        if (inputs.accessVersion, inputs.isRestored) != (
+            peerAuthentication.accessVersion, peerAuthentication.isRestored
+        ) {
+            keyring.use(RestoreProof(node.replica.keyspace.access, isRestored: inputs.isRestored))
         }
         peerAuthentication = inputs
         gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)

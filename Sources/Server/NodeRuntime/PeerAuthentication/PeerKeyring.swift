@@ -32,6 +32,7 @@ final class PeerKeyring: Sendable {
         var keys: [SharedKey]
         var keyProofs: [[UInt8]]
         var secret: PeerSecret?
+        var restoreProof = RestoreProof()
         var isRequired = false
         var isOutOfTouch = false
         var expected: [SecretOffer] = []
@@ -68,6 +69,9 @@ final class PeerKeyring: Sendable {
         change { ($0.keys, $0.keyProofs) = (keys, keys.map { Array($0.proof.utf8) }) }
     }
     func use(_ peers: [String: Peer]) { state.withLock { $0.peers = peers } }
+    func use(_ proof: RestoreProof) {
+        if state.withLock({ $0.restoreProof != proof }) { change { $0.restoreProof = proof } }
+    }
     func restore(_ file: PeerSecretFile) {
         change { ($0.secret, $0.isRequired) = (file.secret, file.isRequired) }
     }
@@ -95,13 +99,22 @@ final class PeerKeyring: Sendable {
     var headers: [(name: String, value: String)] {
         state.withLock { state in
             let key = state.keys.first.map { [(name: Self.keyHeader, value: $0.proof)] } ?? []
-            return key + [(name: Self.secretHeader, value: "\(name) \(state.secret?.proof ?? "none")")]
+            let restore =
+                state.restoreProof.headerValue.map { [(name: RestoreProof.header, value: $0)] } ?? []
+            return key + restore + [
+                (name: Self.secretHeader, value: "\(name) \(state.secret?.proof ?? "none")")
+            ]
         }
     }
 
     func showsKey(_ request: Request) -> Bool {
         guard let shown = request.field("parley-peer-proof") else { return false }
         return state.withLock { $0.keyProofs.contains { Secret.isSame(shown, $0) } }
+    }
+
+    func showsRestoreProof(_ request: Request) -> Bool {
+        guard let shown = request.field("parley-peer-restore") else { return false }
+        return state.withLock { $0.restoreProof }.accepts(shown)
     }
 
     /// Whether a request proves the secret. If it shows another one, the two are compared later.

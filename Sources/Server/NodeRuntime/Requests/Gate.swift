@@ -89,7 +89,9 @@ final class Gate: Sendable {
         if speaksTLS, !allowsInsecure, !visitor.isEncrypted {
             return isProbe(request) ? nil : .encryptionNeeded
         }
-        if isPeerRequest { return admitsPeer(request, from: visitor) ? nil : .unprovenPeer }
+        if isPeerRequest {
+            return admitsPeer(request, from: visitor) || admitsRestoredPeer(request) ? nil : .unprovenPeer
+        }
         guard asksClients, !allowsInsecure, visitor.certificate == nil, !isProbe(request) else { return nil }
         return usersAreAsked.load(ordering: .relaxed) ? nil : .certificateNeeded
     }
@@ -104,6 +106,19 @@ final class Gate: Sendable {
         // The first hands out nothing to its caller, and the second checks the token itself.
         return request.path.elementsEqual(PeerKeyring.path.utf8)
             || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
+    }
+
+    /// The operator's credentials outlast a restore and can be revoked, so the proof is no substitute for them.
+    private func admitsRestoredPeer(_ request: Request) -> Bool {
+        (allowsInsecure || !hasKeys && !identifiesPeers)
+            && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
+            && keyring.showsRestoreProof(request)
+    }
+
+    /// Whether a peer request was admitted by its ``RestoreProof`` alone, which only permits the comparison
+    /// of histories.
+    func hasOnlyRestoreProof(_ request: Request, from visitor: @autoclosure () -> Visitor) -> Bool {
+        request.field("parley-peer-restore") != nil && !admitsPeer(request, from: visitor())
     }
 
     /// Whether a request has the credentials of a node, or the cluster has none to check.
