@@ -18,7 +18,7 @@ told() { sed -nE 's/^# TYPE ([^ ]+).*/\1/p; s/^([a-z_]+).*/\1/p' "$1" | sort -u;
 told "$WORK/m1.first" >"$WORK/there"
 names "$WORK/alerts.yaml" "$WORK/panels" >"$WORK/named"
 check "series are named" [ "$(wc -l <"$WORK/named")" -gt 50 ]
-same "each of them is there before anybody has asked for anything" "" "$(comm -23 "$WORK/named" "$WORK/there" | xargs)"
+no_output "each of them is there before anybody has asked for anything" comm -23 "$WORK/named" "$WORK/there"
 
 # Debian's package has a server and its web pages, too: the one program is taken out of it.
 promtool=$(command -v promtool) || {
@@ -27,7 +27,7 @@ promtool=$(command -v promtool) || {
         && chmod +x promtool) >"$WORK/download" 2>&1 || promtool=
 }
 if [ -z "$promtool" ]; then
-    say "LEFT OUT: what promtool judges. It is not installed, and Debian's package prometheus can't be had: $(tail -n 1 "$WORK/download")"
+    skip "promtool is not installed, and Debian's package prometheus can't be downloaded: $(tail -n 1 "$WORK/download")"
     exit
 fi
 clean() { "$promtool" check metrics <"$1" >"$WORK/told" 2>&1 || { cat "$WORK/told"; return 1; }; }
@@ -43,7 +43,8 @@ many 200 "$P/kv/a" -X PUT -d 1
 many 200 "$(url 2)/kv/a"
 sleep 1
 for i in $NODES; do get "$(url "$i")/metrics" >"$WORK/m$i.later"; done
-same "no metric comes later" "" "$(comm -13 "$WORK/there" <(told "$WORK/m1.later") | xargs)"
+told "$WORK/m1.later" >"$WORK/later"
+no_output "no metric comes later" comm -13 "$WORK/there" "$WORK/later"
 python3 "$(dirname "$0")/alerts.py" "$WORK" >"$WORK/tests.json"
 judged() { "$promtool" test rules "$WORK/tests.json" >"$WORK/told" 2>&1 || { head -n 40 "$WORK/told"; return 1; }; }
 check "rules are quiet while all is well, and each of $(grep -c 'alert:' "$WORK/alerts.yaml") fires when something is wrong" judged

@@ -62,7 +62,7 @@ while IFS= read -r -d $'\x01' example; do
     esac
     count=$((count + 1))
 done < <(examples)
-same "$count requests by nobody and by somebody without rights" "" "$wrong"
+no_output "$count requests by nobody and by somebody without rights" echo "$wrong"
 check "that are all" [ "$count" -gt 170 ]
 
 # Rights by kind and prefix.

@@ -22,7 +22,7 @@ for round in $(seq 20); do # 200 MB in less than the minute between two schedule
     [ "$round" != 14 ] || instant=$(date -u +%FT%T.%3NZ)
 done
 check "the log was cut" test "$(get "$(url 1)/raft" | jq .first_index)" -gt 50
-same "the incremental files have no gap" "" "$(sed -n '/have a gap/p' "$WORK/n1.log")"
+no_output "the incremental files have no gap" sed -n '/have a gap/p' "$WORK/n1.log"
 for restart in 1 2; do
     put round "restart-$restart"
     end TERM 1
@@ -40,7 +40,7 @@ end KILL 1
 rm -rf "$WORK/n1" "$WORK/kept"
 mkdir "$WORK/small"
 if ! mount -t tmpfs -o size=4m tmpfs "$WORK/small" 2>/dev/null; then
-    say "left out: the full destination, which needs the permission to mount"
+    skip "the full destination needs the permission to mount"
     exit 0
 fi
 trap 'code=$?; umount -l "$WORK/small"; finish $code' EXIT

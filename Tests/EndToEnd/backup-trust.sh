@@ -48,7 +48,7 @@ if strace -o /dev/null true 2>/dev/null; then
     strace -f -y -o "$WORK/calls" -e trace=fsync,/rename "$PARLEY_BIN" backup "$WORK/synced.parley" >/dev/null
     check "the directory is synced after the rename" grep -q "fsync(.*/${WORK##*/}>" <(sed -n '/rename/,$p' "$WORK/calls")
 else
-    say "left out: the directory sync, which needs strace"
+    skip "the directory sync needs strace"
 fi
 chmod 444 "$WORK/target.parley"
 plain=()

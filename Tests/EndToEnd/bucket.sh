@@ -64,10 +64,10 @@ done
 check "a failed upload is reported" within 15 logged "no backup in .*(UploadPart)"
 faults slow-down slow-down too-many error-in-200 lose-response deny-list-uploads
 within 20 logged "a backup was written to" || true
-no_uploads() { [ -z "$(get "$store/_uploads")" ]; }
+no_uploads() { local uploads; uploads=$(get "$store/_uploads") && [ -z "$uploads" ]; }
 check "throttling, an error in a 200 and a lost response are survived" backs_up a
 same "all of them happened" deny-list-uploads "$(get "$store/_faults")"
-same "and none counted as a failure" "" "$(sed -nE '/SlowDown|: 429|InternalError|Complete/p' "$WORK/n1.log")"
+no_output "and none counted as a failure" sed -nE '/SlowDown|: 429|InternalError|Complete/p' "$WORK/n1.log"
 check "uploads that could not be aborted at once are aborted later" within 10 no_uploads
 
 faults deny-parts deny-delete

@@ -103,5 +103,5 @@ C
     same "a command that slept for longer than its lock lasts is stopped" 76 "$CODE"
     check "at once ($((SECONDS - BEGUN)) s)" [ $((SECONDS - BEGUN)) -le 5 ]
 else
-    say "skipped: there is no C compiler"
+    skip "the suspended machine needs a C compiler"
 fi

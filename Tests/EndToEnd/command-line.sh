@@ -82,10 +82,10 @@ check "a terminal is shown how far an import is" grep -qE '^imported [0-9]+ B, [
 same "and then the result on a clean line" "2 of 2 lines stored" "$(tail -n 1 <<<"$seen")"
 check "a narrow one sees the beginning" grep -qx 'imported *' <<<"$(terminal xterm "stty cols 10; $slowly")"
 same "one that can't go back in a line sees nothing" "2 of 2 lines stored" "$(terminal dumb "$slowly" | xargs)"
-same "nor does a log" "" "$(bash -c "$slowly" 2>&1 >/dev/null)"
+no_output "nor does a log" bash -c "{ $slowly; } 2>&1 >/dev/null"
 seen=$(terminal xterm "timeout --foreground -s INT 3 '$PARLEY_BIN' bench put --duration 9s --keys 100" || true)
 check "so it is with a measurement" grep -qE '^put: [0-9,]+ requests, [0-9,]+/s, [0-9]s left *$' <<<"$seen"
-same "and an interrupt leaves a clean line" "" "$(tail -n 1 <<<"$seen" | tr -d ' ')"
+check "and an interrupt leaves a clean line" grep -qxE ' +' <<<"${seen##*$'\n'}"
 
 # Lists are tables for people, and JSON for programs.
 for i in 1 2 3; do "$PARLEY_BIN" task add listed >/dev/null; done

@@ -45,7 +45,7 @@ check "all agree on a leader" until_true agreed $NODES
 say "the leader is $LEADER"
 
 if [ -z "$(container n1)" ]; then
-    say "left out: killing the leader's container ($ENGINE knows no containers of a project \"$PROJECT\")"
+    skip "killing the leader: $ENGINE has no containers of the project \"$PROJECT\""
     exit
 fi
 old=${LEADER%% *}
@@ -72,7 +72,7 @@ if kill -9 "$(inspect "$old" '{{.State.Pid}}')" 2>/dev/null; then
     check "after a crash the engine starts $old again" until_true restarted
     same "read through $old" "survived (linearizable)" "$(read_back "${old#n}" "$$/after-kill")"
 else
-    say "left out: a crash (the processes of the containers are not ours to kill)"
+    skip "the crash needs the permission to kill a container's process"
 fi
 
 check "all agree on a leader" until_true agreed $NODES

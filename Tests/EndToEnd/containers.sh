@@ -10,7 +10,8 @@ repository=$(cd "$here/../.." && pwd -P)
 tool=$repository/../shared/tools/containers/try-compose.sh
 namespace=parley-${ENGINE:-docker}
 
-leave_out() { echo "containers: left out: $*"; exit 0; }
+. "$here/checks.sh"
+leave_out() { skip "$*"; exit 0; }
 [ -r "$tool" ] || leave_out "no ../shared/tools/containers/try-compose.sh beside the repository"
 [ "$(id -u)" = 0 ] || leave_out "needs root"
 [ ! -e "/run/netns/$namespace" ] || leave_out "another run of it is under way (network namespace $namespace)"

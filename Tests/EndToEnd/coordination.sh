@@ -133,7 +133,8 @@ post "$f/locks/seen/renew?token=$second" >/dev/null
 post "$g/locks/seen/release?token=$second" >/dev/null
 check "and that nobody has it in the end" until_true said '.holder.owner // "none"' seen "none one two none"
 same "tokens grow from line to line" "$first $second" "$(jq -r '.holder.token // empty' "$WORK/seen" | uniq | xargs)"
-same "no line is like the one before" "" "$(jq -c 'select(has("name"))' "$WORK/seen" | uniq -d)"
+repeated_states() { jq -c 'select(has("name"))' "$WORK/seen" | uniq -d; }
+no_output "no line is like the one before" repeated_states
 start "$l"
 wait_ready
 s=$((l % 3 + 1))
@@ -179,6 +180,7 @@ curl -s -o /dev/null -X PUT "$a/queues/mail" -d '{"visibility_ms":5000}'
 kill_leaders 2
 wait "$SENDER" "$RECEIVER"
 same "sixty messages over two dead leaders: all are acknowledged" 60 "$(sort -u "$WORK/acknowledged" | wc -l | tr -d ' ')"
-same "each by one receiver" "" "$(sort "$WORK/acknowledged" | uniq -d | xargs)"
+duplicates() { sort "$1" | uniq -d; }
+no_output "each by one receiver" duplicates "$WORK/acknowledged"
 wait_ready
 same "and the queue is empty" '[0,0]' "$(get "$(url 1)/queues/mail" | jq -c '[.ready,.in_flight]')"

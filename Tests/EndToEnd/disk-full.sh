@@ -3,7 +3,7 @@
 # itself. Needs root for a small file system; says so and passes over it otherwise.
 . "$(dirname "$0")/lib.sh"
 if [ "$(id -u)" != 0 ] || ! mkdir -p "$WORK/n1" || ! mount -t tmpfs -o size=500m parley "$WORK/n1" 2>/dev/null; then
-    say "left out: needs root and a tmpfs"
+    skip "needs root and a tmpfs"
     exit 0
 fi
 unmount() { local code=${1:-$?}; end_all; umount "$WORK/n1" 2>/dev/null || umount -l "$WORK/n1"; finish "$code"; }

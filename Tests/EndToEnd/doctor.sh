@@ -31,7 +31,7 @@ while kill -0 $LOAD 2>/dev/null; do
     for i in $NODES; do doctor "$(url "$i")" | jq -c '.findings[], .unknown[]'; done
 done >"$WORK/findings"
 wait $LOAD || bad "the load ended badly: $(tail -1 "$WORK/bench")"
-same "it has no findings" "" "$(sort -u "$WORK/findings" | head -5)"
+no_output "it has no findings" sort -u "$WORK/findings"
 same "which the command tells" "Nothing is wrong." "$("$PARLEY_BIN" doctor --endpoints "$(url 2)")"
 
 # A machine whose disk takes as many milliseconds as a file says, and a network that loses all datagrams.
@@ -56,6 +56,8 @@ C
 fi
 bad=$([ ! -e "$WORK/bad.so" ] || echo "$WORK/bad.so")
 fake=$(ls /usr/lib/*/faketime/libfaketimeMT.so.1 2>/dev/null | head -1 || true)
+[ -n "$bad" ] || skip "the stalled disk and the lost datagrams need a C compiler"
+[ -n "$fake" ] || skip "the late schedule needs libfaketime"
 # The shell has what the preloaded library adds to the environment before the program looks for its arguments there.
 printf '#!/bin/sh\nexec "%s" "$@"\n' "$PARLEY_BIN" >"$WORK/parley" && chmod +x "$WORK/parley"
 export FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_CACHE_DURATION=1

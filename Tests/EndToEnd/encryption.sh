@@ -50,7 +50,7 @@ if unshare --mount true 2>/dev/null; then
     check "who names one believes no other" grep -qi certificate \
         <<<"$(as_public "$PARLEY_BIN" get a --endpoints "$(url 2)" --ca "$WORK/foreign.crt" || true)"
 else
-    say "left out: other authorities for the system need root"
+    skip "replacing the system's CA certificates needs root"
 fi
 same "plain text is refused" encryption_needed "$(code "http://127.0.0.1:$PORT/kv/a")"
 same "but for probes" 200 "$(status "http://127.0.0.1:$PORT/livez")"

@@ -70,6 +70,6 @@ for i in $(seq 6); do
     [ "$c" = 412 ] || wrong="$wrong $i:$c"
 done
 wait_ready
-same "no holder of the past has written over two dead leaders" "" "$wrong"
+no_output "no holder of the past has written over two dead leaders" echo "$wrong"
 same "and every holder of the present has" 6 "$(get "$a/kv/turn")"
 same "as it was told" 6 "$told"

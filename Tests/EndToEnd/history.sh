@@ -23,7 +23,7 @@ restore() { "$PARLEY_BIN" restore "$WORK/$1" --name "n$2" --data-dir "$WORK/n$2"
 start_all --max-level 2
 wait_ready
 put 1 config old >/dev/null
-same "level 2 has no identity" "" "$(history_of 1)"
+no_output "level 2 has no identity" history_of 1
 for i in 1 2 3; do end TERM "$i"; start "$i"; wait_ready; done
 for i in 1 2 3; do within 15 is_identified "$i"; done
 first=$(history_of 1)

@@ -1,21 +1,12 @@
 # Functions for the end-to-end tests: real processes, real sockets, real disks. Sourced by each test.
 # PARLEY_BIN names the program; a test takes the ports from PORT on and works in a folder of its own.
 set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/checks.sh"
 PARLEY_BIN=${PARLEY_BIN:-$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)/.build/release/parley}
 PORT=${PORT:-17071}
 WORK=$(mktemp -d "${TMPDIR:-/tmp}/parley-e2e.XXXXXX")
 NODES="1 2 3"
-TEST=$(basename "$0" .sh)
-passed=0 failed=0
 declare -A PID=()
-
-say() { printf '%s: %s\n' "$TEST" "$*"; }
-ok() { passed=$((passed + 1)); say "ok: $*"; }
-bad() { failed=$((failed + 1)); say "FAILED: $*"; }
-# check NAME COMMAND...: the command must succeed
-check() { local name=$1; shift; if "$@"; then ok "$name"; else bad "$name"; fi; }
-# same NAME WANTED GOT
-same() { if [ "$2" = "$3" ]; then ok "$1"; else bad "$1: wanted '$2', got '$3'"; fi; }
 
 url() { echo "http://127.0.0.1:$((PORT + $1 - 1))"; }
 cluster() { local i list=; for i in $NODES; do list="$list,n$i=$(url "$i")"; done; echo "${list#,}"; }
@@ -83,8 +74,7 @@ finish() { # finish [CODE]: the script's, if something was done since it ended
     end_all
     if [ "$code" != 0 ] && [ "$failed" = 0 ]; then failed=1; say "ended with $code"; fi
     if [ "$failed" = 0 ]; then within 10 rm -rf "$WORK"; else say "logs are in $WORK"; tail -n 5 "$WORK"/n*.log 2>/dev/null || true; fi
-    echo "$passed passed, $failed failed"
-    [ "$failed" = 0 ]
+    summary
 }
 # What ends a script early is told, with its line.
 set -E

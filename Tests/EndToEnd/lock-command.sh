@@ -27,8 +27,9 @@ check "and its token, which grows" [ "$("$PARLEY_BIN" lock a -- sh -c 'echo $PAR
 one() { for _ in 1 2 3 4 5; do "$PARLEY_BIN" lock both --wait 1m -- sh -c 'mkdir in || echo overlap; sleep 0.1; rmdir in'; done; }
 one >overlap.1 2>&1 & A=$!
 one >overlap.2 2>&1 & B=$!
-wait "$A" "$B"
-same "two never run at a time" "" "$(cat overlap.1 overlap.2)"
+wait "$A"
+wait "$B"
+no_output "two never run at a time" cat overlap.1 overlap.2
 
 "$PARLEY_BIN" lock busy --ttl 4s -- sleep 30 & HOLDER=$!
 soon held busy
@@ -71,7 +72,7 @@ last_is_free() { [ "$(tail -n 1 "watched.$1" | jq .held)" = false ]; }
 for i in 1 2; do
     check "a watch goes on when the leader is dead, up to the last state" soon last_is_free "$i"
     same "it told of all who had it" 3 "$(watched "$i")"
-    same "and no state twice" "" "$(uniq -d "watched.$i")"
+    no_output "and no state twice" uniq -d "watched.$i"
     kill "${WATCHERS[i]}"; wait "${WATCHERS[i]}" 2>/dev/null || true
 done
 same "one who leads, once" null "$("$PARLEY_BIN" elect watch nobody --max 1 | jq .leader)"

@@ -5,6 +5,7 @@ start_all
 wait_ready
 send() { curl -s -m 15 -X POST "$(url "$1")/messages/$2" --data-binary "$3" | jq -r .id; } # send NODE NAME?QUERY BODY
 bodies() { curl -s -L -m 15 "$(url "$1")/inbox/$2" | jq -r '.items[]?.body' | xargs; }
+inbox_items() { get -L "$(url "$1")/inbox/$2" | jq -c '.items[]'; } # unlike bodies, fails on an error response
 delivery() { get "$(url "$1")/messages/$2" | jq -r ".deliveries.\"$3\""; }
 is() { [ "$(delivery "$1" "$2" "$3")" = "$4" ]; }
 depth() { curl -s -L -m 10 "$(url "$1")/inbox/$2" | jq .depth; }
@@ -24,7 +25,7 @@ same "it is in the inbox when its sender is answered" one "$(bodies 1 a)"
 same "looking takes nothing" one "$(bodies 2 a)"
 same "its sender sees it delivered" delivered "$(delivery 3 "$first" a)"
 get -X POST "$(url 1)/inbox/a/ack?id=$first" >/dev/null
-same "acknowledged, it is gone" "" "$(bodies 1 a)"
+no_output "acknowledged, it is gone" inbox_items 1 a
 check "and its sender sees that" within 5 is 3 "$first" a acked
 same "with the times of its way" "delivered acked" "$(get "$(url 3)/messages/$first" | jq -r '.paths.a[].state' | xargs)"
 send 2 'a?delivery=logged' two >/dev/null
@@ -35,7 +36,7 @@ last=$(curl -s "$(url 1)/inbox/a" | jq -r '.items[-1].id')
 same "upto takes all before" 3 "$(get -X POST "$(url 1)/inbox/a/ack?upto=$last" | jq .acknowledged)"
 send 2 'a?delivery=logged' five >/dev/null
 same "ack=auto takes what it shows" five "$(bodies 1 'a?ack=auto')"
-same "and shows it once" "" "$(bodies 1 a)"
+no_output "and shows it once" inbox_items 1 a
 
 once() { curl -s "$(url "$1")/messages/a?delivery=logged" -H 'Idempotency-Key: once' -d six | jq -r .id; }
 same "under a key it is sent once, wherever it is tried" "$(once 1)" "$(once 2)"

@@ -4,7 +4,8 @@ if [ -z "${INSIDE:-}" ]; then
     if [ "$(id -u)" = 0 ] && command -v cc ip tc nsenter >/dev/null && unshare -n -m true 2>/dev/null; then
         INSIDE=1 exec unshare -n -m bash "$0"
     fi
-    echo "$(basename "$0" .sh): left out: needs root, iproute2 and a C compiler"
+    . "$(dirname "${BASH_SOURCE[0]}")/checks.sh"
+    skip "needs root, iproute2 and a C compiler"
     exit 0
 fi
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

@@ -63,7 +63,7 @@ same "then what comes, by links and by the log" "before logged over-links" "$(jq
 check "which says that it was shown before" jq -se '.[0].attempt > 1' "$WORK/stream"
 gone_by() { [ "$(count 2 stream)" = 0 ]; }
 check "and it is taken" within 5 gone_by
-same "a stream ends with its time" "" "$(get "$(url 2)/inbox/n2/stream?channel=stream&wait=100ms")"
+no_output "a stream ends with its time" get "$(url 2)/inbox/n2/stream?channel=stream&wait=100ms"
 
 # The ladder, over links that lose 30 % of the datagrams, and double and reorder others.
 for i in $NODES; do get -X PUT "$(url "$i")/faults/links/*/*?ttl=120s" --json '{"drop":0.3,"duplicate":0.3,"reorder":0.3}' >/dev/null; done

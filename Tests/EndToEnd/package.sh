@@ -5,7 +5,8 @@
 # says so and passes over it otherwise.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-leave_out() { echo "package: left out: $*"; exit 0; }
+. "$here/checks.sh"
+leave_out() { skip "$*"; exit 0; }
 
 if [ "${1:-}" != inside ]; then
     [ "$(id -u)" = 0 ] || leave_out "needs root"
@@ -103,13 +104,13 @@ cp "$deb" "$root/opt/this.deb"
 check "deb: apt installs it with what it needs" online apt-get -qy --no-install-recommends install /opt/this.deb
 boot
 same "deb: no node is started by itself" inactive "$(inside systemctl is-active parley || true)"
-same "deb: systemd has nothing against the unit" "" "$(inside systemd-analyze verify parley.service 2>&1)"
+no_output "deb: systemd has nothing against the unit" inside sh -c 'systemd-analyze verify parley.service 2>&1'
 inside systemctl --quiet enable --now parley
 serves deb
 same "deb: the node listens to its own machine only" 127.0.0.1:7071 \
     "$(nsenter -t "$init" --net -- ss -Hnltu | awk '{ print $5 }' | sort -u)"
-same "deb: man has no warnings about the pages" "" \
-    "$(inside sh -c 'for page in /usr/share/man/man1/parley*; do man --warnings "$page" 2>&1 >/dev/null; done')"
+no_output "deb: man has no warnings about the pages" \
+    inside sh -ec 'for page in /usr/share/man/man1/parley*; do man --warnings "$page" 2>&1 >/dev/null; done'
 same "deb: bash completes commands" status "$(inside bash -c '
     . /usr/share/bash-completion/bash_completion
     _completion_loader parley || true # ends with 124: "try again"
@@ -146,12 +147,12 @@ serves "deb after the upgrade"
 
 check "deb: removal" quietly inside dpkg -r parley
 check "deb: it keeps the data" [ -s "$root/var/lib/parley/identity" ]
-same "deb: and stops the node" "" "$(nsenter -t "$init" --net -- ss -Hnltu)"
+no_output "deb: and stops the node" nsenter -t "$init" --net -- ss -Hnltu
 check "deb: purge" quietly inside dpkg -P parley
 same "deb: purge leaves the node's key to root alone" "0:0 640" "$(stat -c '%u:%g %a' "$root/etc/parley/alpha.key")"
 rm -r "$root/etc/parley"
-same "deb: and leaves nothing else" "" \
-    "$(find "$root" -path "$root/var/cache/man" -prune -o -name '*parley*' -print; sed -n /parley/p "$root"/etc/{passwd,group})"
+no_output "deb: and leaves no other file" find "$root" -path "$root/var/cache/man" -prune -o -name '*parley*' -print
+no_output "deb: and no user or group" sed -n /parley/p "$root"/etc/{passwd,group}
 shut_down
 umount "$WORK/machines"
 say "all after $SECONDS s"

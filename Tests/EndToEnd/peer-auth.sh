@@ -37,7 +37,7 @@ same "an administrator's token opens no checkpoint" 403 "$(root -o /dev/null -w 
 
 secret=$(secret_of 1)
 same "the secret's file is private" 600 "$(stat -c %a "$WORK/n1/peer-secret")"
-same "a request for a delivery returns nothing" "" "$(get "$(url 1)/peer/secret" -d n2)"
+no_output "a request for a delivery returns nothing" get "$(url 1)/peer/secret" -d n2
 same "and is refused for a name that is no member" 404 "$(status "$(url 1)/peer/secret" -d stranger)"
 same "a secret that was not asked for is refused" 403 "$(status -X PUT "$(url 1)/peer/secret" -d "$(printf '%064d' 0)")"
 parley backup "$WORK/backup.parley" >/dev/null

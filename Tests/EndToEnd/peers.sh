@@ -52,7 +52,7 @@ check "a traced write on a follower is answered with a span of its own" test -n 
 check "the follower's log names both spans" grep -q "PUT /kv/{key...}: 201 in .* parent_id=$caller .*span_id=$span trace_id=$trace" "$WORK/n$following.log"
 check "the leader's log names the follower's span" grep -q "took a write from n$following .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
 same "a trace of a later version is understood" 16 "$(traced "cc-$trace-$caller-01-more" -X PUT "$(url "$leading")/kv/traced" -d y | tr -d '\n' | wc -c)"
-same "a malformed trace is none" "" "$(traced "00-$trace-0000000000000000-01" -X PUT "$(url "$following")/kv/traced" -d z)"
+no_output "a malformed trace is none" traced "00-$trace-0000000000000000-01" -X PUT "$(url "$following")/kv/traced" -d z
 span=$(traced "00-$trace-$caller-01" "$(url "$following")/messages/n$leading" -d hello)
 inbox=$(get "$(url "$leading")/inbox/n$leading?wait=5s&ack=auto" | jq -c '.items[0] | [.body, .tracestate, (.traceparent | split("-")[1])]')
 same "a message brings its trace along" "[\"hello\",\"shop=1\",\"$trace\"]" "$inbox"

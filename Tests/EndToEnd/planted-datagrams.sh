@@ -33,4 +33,5 @@ for name in $(sed -n 's/^    case \([a-zA-Z]*\)$/\1/p' Sources/Core/Primitives/P
     fi
 done
 echo "$found planted bugs found, ${#missed[@]} not: ${missed[*]:-}"
-[ ${#missed[@]} = 0 ]
+echo "$found passed, ${#missed[@]} failed"
+[ "$found" -gt 0 ] && [ ${#missed[@]} = 0 ]

@@ -1,16 +1,16 @@
 #!/usr/bin/env bash
 # Every bug that a test build can bring back in real processes is brought back. The test that stands beside it below must pass
-# without it and fail with it. Needs root and ../shared/cases, and half an hour beside the builds.
+# without it and fail with it. Needs root, and half an hour beside the builds.
 #
 #   Tests/EndToEnd/planted-machines.sh [NAME...]     all bugs, or these
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 declare -A finder=(
     [foundsWithoutAll]='by_script disks'
-    [cutLogVotes]='by_case segment-cut'
+    [cutLogVotes]='by_script regressions/segment-cut'
     [behindPassesForWell]='by_script thin-line'
-    [transportLooksUp]='by_case network/dead-name'
-    [keepsFirstAddress]='by_case network/swapped-addresses'
+    [transportLooksUp]='by_script regressions/dead-name'
+    [keepsFirstAddress]='by_script regressions/swapped-addresses'
     [keepsMisdirected]='by_suite NamedPeerTests'
     [ignoresAdvertised]='by_script peers'
     [endsMovingBatch]='by_suite TransportTests'
@@ -19,8 +19,8 @@ declare -A finder=(
     [renewsForVanished]='by_script vanished'
     [grantsToVanished]='by_script vanished'
     [peersHaveNoPlaces]='by_script crowded'
-    [keepsFewDescriptors]='by_case network/few-descriptors'
-    [logLinesBlock]='by_case network/unread-log'
+    [keepsFewDescriptors]='by_script regressions/few-descriptors'
+    [logLinesBlock]='by_script regressions/unread-log'
     [listsInOneTurn]='by_script room'
     [historyInOneTurn]='by_suite LongChangeTests'
     [ignoresContainer]='by_script room'
@@ -28,10 +28,10 @@ declare -A finder=(
     [snapshotIgnoresBudget]='by_script snapshot-room'
     [fetchOutrunsDisk]='by_script snapshot-room'
     [followsUnconfirmedClock]='by_script clock-set'
-    [outageDelaysDates]='by_case run-at-after-an-outage'
+    [outageDelaysDates]='by_script regressions/run-at-after-an-outage'
     [sleepDoesNotCount]='by_script clock-set'
     [oldCopyIsFresh]='by_script clock-set'
-    [stopResetsClients]='by_case stop-resets-clients'
+    [stopResetsClients]='by_script regressions/stop-resets-clients'
     [repeatsPutUnkeyed]='by_suite FailoverTests'
 )
 swift build -c release -Xswiftc -DPARLEY_PLANTED --scratch-path .build-planted -debug-info-format none --product parley
@@ -41,10 +41,9 @@ trap 'rm -rf "$work"' EXIT
 export PARLEY_BIN=$PWD/.build-planted/release/parley TMPDIR=$work
 
 by_script() { timeout 600 bash "Tests/EndToEnd/$1.sh"; }
-by_case() { bash ../shared/cases/run.sh "$PARLEY_BIN" "$1"; }
 by_suite() { timeout 600 swift test --skip-build --scratch-path .build-planted-tests --filter "\.$1/"; }
 passes() { PARLEY_PLANT=$1 $2 </dev/null >"$work/said" 2>&1; } # passes BUG FINDER
-complaint() { grep -a -m1 'FAILED\|^SHORT\|✘\|ended with' "$work/said" | cut -c1-200; }
+complaint() { grep -a -m1 'FAILED\|✘\|ended with' "$work/said" | cut -c1-200; }
 
 declare -A is_sound=()
 found=0 missed=()
@@ -66,4 +65,5 @@ for name; do
     fi
 done
 echo "$found planted bugs found, ${#missed[@]} not: ${missed[*]:-}"
-[ ${#missed[@]} = 0 ]
+echo "$found passed, ${#missed[@]} failed"
+[ "$found" -gt 0 ] && [ ${#missed[@]} = 0 ]

@@ -86,3 +86,5 @@ if [ "${#missed[@]}" -gt 0 ]; then
     echo "not found: ${missed[*]}" >&2
     exit 1
 fi
+echo "$count passed, 0 failed"
+[ "$count" -gt 0 ]

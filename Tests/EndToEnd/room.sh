@@ -54,7 +54,7 @@ if [ "$(id -u)" = 0 ] && mkdir "$group" 2>/dev/null && echo 268435456 2>/dev/nul
     end_all; rm -rf "$WORK/n1"; within 5 rmdir "$group"; NODES="1 2 3"
 else
     rmdir "$group" 2>/dev/null || true
-    say "left out: the limit of a container needs root and control groups"
+    skip "the limit of a container needs root and control groups"
 fi
 
 # The disks of all nodes are full.
@@ -65,7 +65,7 @@ for i in $NODES; do
     [ "$(id -u)" = 0 ] && mkdir -p "$WORK/n$i" && mount -t tmpfs -o size=400m parley "$WORK/n$i" 2>/dev/null || break
     mounted="$mounted $i"
 done
-if [ "$mounted" != " 1 2 3" ]; then say "left out: full disks need root and tmpfs"; exit 0; fi
+if [ "$mounted" != " 1 2 3" ]; then skip "full disks need root and tmpfs"; exit 0; fi
 start_all; wait_ready
 get -X PUT "$(url 1)/kv/kept" -d kept >/dev/null
 same "writes are refused when all disks are full" storage_full "$(fill 400)"

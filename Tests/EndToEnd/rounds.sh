@@ -25,7 +25,7 @@ if command -v cc >/dev/null; then
     cc -shared -fPIC -o "$WORK/unsynced.so" "$HERE/unsynced.c"
     cc -o "$WORK/unsynced" "$HERE/unsynced.c"
 else
-    say "without a C compiler what was not synced stays"
+    skip "losing unsynced writes needs a C compiler"
 fi
 run() { # run NODE
     mkdir -p "$WORK/notes$1"

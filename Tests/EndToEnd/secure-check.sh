@@ -4,7 +4,7 @@
 ENGINE=${ENGINE:-docker}
 FILE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../docker" && pwd)/secure.yaml
 compose() { "$ENGINE-compose" -p parley-secure -f "$FILE" "$@"; }
-command -v "$ENGINE-compose" >/dev/null || { say "left out: no $ENGINE-compose here"; exit; }
+command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
 
 url() { echo "https://127.0.0.1:$((7080 + $1))"; }
 show() { compose run --rm -T users "cat /authority/$1" 2>/dev/null; }

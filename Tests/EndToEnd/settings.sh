@@ -54,7 +54,7 @@ parley restore saved.parley --name n9 --data-dir restored >/dev/null
 check "a scheduled backup is written" within 10 has_backup
 end TERM 1
 parley recover n1 --backup recovered.parley >/dev/null
-same "no data, backup, export or audit log is open to other users" "" "$(open_to_others n1 restored backups ./*.parley ./*.ndjson audit)"
+no_output "no data, backup, export or audit log is open to other users" open_to_others n1 restored backups ./*.parley ./*.ndjson audit
 chmod -R go+rX n1
 start 1
 wait_ready

@@ -4,29 +4,22 @@
 # Last, every order of a few events. A failing seed prints the line that runs it again.
 # PARLEY_SIMULATE_SEEDS=N sets how many of the new seeds; 0 leaves them out.
 set -euo pipefail
+. "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
 parley=${PARLEY_BIN:-.build/release/parley}
 new=${PARLEY_SIMULATE_SEEDS:-1600}
-passed=0 failed=0
-run() { # run NAME COMMAND...
-    local name=$1
-    shift
-    if "$@"; then passed=$((passed + 1)) && echo "simulate: ok: $name"; else
-        failed=$((failed + 1))
-        echo "simulate: FAILED: $name"
-    fi
-}
-run "all faults, all rare states, and 1 % of the seeds twice" \
+check "all faults, all rare states, and 1 % of the seeds twice" \
     "$parley" simulate --profile std --from 1 --seeds 2000 --twice --marks
-run "members that change" "$parley" simulate --profile members --from 1 --seeds 400
-run "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 300
-run "bootstraps, joins, replacements, lost disks and restores" \
+check "members that change" "$parley" simulate --profile members --from 1 --seeds 400
+check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 300
+check "bootstraps, joins, replacements, lost disks and restores" \
     "$parley" simulate --profile lifecycle --from 1 --seeds 1000 --twice
-run "crashes" "$parley" simulate --profile lite --from 1 --seeds 1000
+check "crashes" "$parley" simulate --profile lite --from 1 --seeds 1000
 if [ "$new" != 0 ]; then
     first=0x$(find Sources -name "*.swift" -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-11)0
-    run "new seeds" "$parley" simulate --profile std --from "$first" --seeds "$new"
+    check "new seeds" "$parley" simulate --profile std --from "$first" --seeds "$new"
+else
+    skip "new seeds: PARLEY_SIMULATE_SEEDS is 0"
 fi
-run "every order" "$parley" explore --states 300000
-echo "$passed passed, $failed failed"
-[ "$failed" = 0 ]
+check "every order" "$parley" explore --states 300000
+summary

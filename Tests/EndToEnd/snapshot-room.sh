@@ -2,7 +2,7 @@
 # A follower takes the leader's snapshot within its budget, though it has no memory for that beside what it holds, and though
 # its disk is slower than its line.
 . "$(dirname "$0")/lib.sh"
-command -v cc >/dev/null || { say "left out: needs a C compiler"; exit 0; }
+command -v cc >/dev/null || { skip "needs a C compiler"; exit 0; }
 cc -shared -fPIC -o "$WORK/slow.so" -x c - <<'C'
 #include <unistd.h>
 int sync_file_range(int file, off_t offset, off_t count, unsigned flags) { return usleep(100000); }

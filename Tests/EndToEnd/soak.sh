@@ -74,7 +74,7 @@ traffic=
 if [ "$duration" -gt "$warmup" ]; then
     check "memory, descriptors and disk stay flat" python3 "$driver" judge "$warmup" "$WORK/samples"
 else
-    say "the run ended within the warm-up of $warmup s: growth is not judged"
+    skip "growth is not checked: the run ended within the warm-up of $warmup s"
 fi
 same "the data kept their size" 200 "$(get "$(url 1)/kv?prefix=data/&count" | jq .count)"
 check "the replicas agree" parley verify

@@ -3,6 +3,7 @@
 . "$(dirname "$0")/lib.sh"
 start_all
 wait_ready
+: >"$WORK/failures"
 for round in 1 2 3; do
     l=$(leader)
     other=$((l % 3 + 1))
@@ -47,4 +48,4 @@ for round in 1 2 3; do
     start "$l"
     wait_ready
 done
-same "writes that failed" "" "$(sort "$WORK/failures" 2>/dev/null | uniq -c | tr '\n' ' ')"
+no_output "writes that failed" sort "$WORK/failures"

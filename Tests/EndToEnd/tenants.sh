@@ -21,7 +21,7 @@ echo "$root" >"$WORK/root"
 admin auth enable >/dev/null
 
 python3 "$(dirname "$0")/tenants.py" "$PORT" "$root" >"$WORK/sweep"
-same "no route shows or changes another user's resources" "" "$(head -n -1 "$WORK/sweep")"
+no_output "no route shows or changes another user's resources" head -n -1 "$WORK/sweep"
 say "$(tail -1 "$WORK/sweep")"
 check "all routes were called" [ "$(tail -1 "$WORK/sweep" | cut -d' ' -f1)" -gt 170 ]
 

@@ -18,7 +18,7 @@ l=$(leader)
 f=$((l % 3 + 1))
 check "the leader tells of its election" tells "$l" algorithm=raft "candidate>leader election_won"
 check "a follower found it" tells "$f" algorithm=raft "follower>follower leader_found"
-same "a link is not made before it is used" "" "$(told "$l" algorithm=link)"
+no_output "a link is not made before it is used" told "$l" algorithm=link
 for i in $NODES; do get -X POST "$(url "$i")/broadcast?abstraction=reliable" -d hello >/dev/null; done
 connected() { [ "$(told "$1" algorithm=link | sort | uniq -c | awk '{print $2, $3, $1}')" = "unknown>connected answered 2" ]; }
 for i in $NODES; do check "n$i is connected with both others" within 10 connected "$i"; done

@@ -76,6 +76,8 @@ if [ -n "$fake" ]; then
     told "$P" "a wrong clock" "The clock of n3 is .* ahead of" "timedatectl"
     echo +0 >"$WORK/clock"
     well "$P"
+else
+    skip "the wrong clock needs libfaketime"
 fi
 
 say "a line that is bad"

@@ -13,7 +13,7 @@ containers() { "$ENGINE" ps -q --filter "label=com.docker.compose.project=$PROJE
 done_count() { local i; for i in $NODES; do get "$(url "$i")/tasks?kind=square&state=completed&limit=1000" 2>/dev/null | jq '.items | length' && return; done; echo 0; }
 reaches() { [ "$(done_count)" -ge "$1" ]; }
 
-command -v "$ENGINE-compose" >/dev/null || { say "left out: no $ENGINE-compose here"; exit; }
+command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
 jq -nc --argjson count "$COUNT" '{tasks: [range(1; $count + 1) | {kind: "square", payload: ., timeout_ms: 3000, max_attempts: 50}]}' >"$WORK/tasks"
 check "$COUNT tasks are added" [ "$(status "$(url 1)/tasks" --json "@$WORK/tasks")" = 201 ]
 check "three workers begin" "$ENGINE-compose" -p "$PROJECT" -f "$FILES/compose.yaml" -f "$FILES/workers.yaml" \

@@ -1,0 +1,50 @@
+# shellcheck shell=bash
+# Assertions for the end-to-end tests. lib.sh sources this file; a script that starts no nodes sources it directly.
+# .ci/lib.sh reads the "FAILED", "SKIPPED" and summary lines, so keep their format.
+TEST=$(basename "$0" .sh)
+passed=0 failed=0 skipped=0
+
+say() { printf '%s: %s\n' "$TEST" "$*"; }
+ok() { passed=$((passed + 1)); say "ok: $*"; }
+bad() { failed=$((failed + 1)); say "FAILED: $*"; }
+
+# skip REASON: records checks that can't run on this machine. CI accepts only the skips in .ci/expected-skips.
+skip() { skipped=$((skipped + 1)); say "SKIPPED: ${1:?skip needs a reason}"; }
+
+# check NAME COMMAND...: the command must succeed.
+check() {
+    local name=$1
+    shift
+    if [ $# -gt 0 ] && "$@"; then ok "$name"; else bad "$name"; fi
+}
+
+# same NAME EXPECTED ACTUAL. An empty expectation is an error: it would match the output of a command that failed.
+same() {
+    if [ -z "$2" ]; then
+        bad "$1: the expected value is empty; use no_output"
+    elif [ "$2" = "$3" ]; then
+        ok "$1"
+    else
+        bad "$1: wanted '$2', got '$3'"
+    fi
+}
+
+# no_output NAME COMMAND...: the command must succeed and write nothing but newlines to standard output.
+no_output() {
+    local name=$1 output code=0
+    output=$("${2:?no_output needs a command}" "${@:3}") || code=$?
+    if [ "$code" != 0 ]; then
+        bad "$name: '${*:2}' exited with $code"
+    elif [ -n "$output" ]; then
+        bad "$name: wanted no output, got '${output:0:2000}'"
+    else
+        ok "$name"
+    fi
+}
+
+# Prints the counts. Fails if a check failed, or if the script neither checked nor skipped anything.
+summary() {
+    [ $((passed + failed + skipped)) -gt 0 ] || bad "the script ran no checks"
+    echo "$passed passed, $failed failed, $skipped skipped"
+    [ "$failed" = 0 ]
+}
