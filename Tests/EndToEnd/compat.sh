@@ -1,51 +1,134 @@
 #!/usr/bin/env bash
-# Clients, data and nodes of earlier releases go on working. The releases lie beside the repository; passes over itself
-# where they don't.
-set -euo pipefail
+# Clients, data, backups and nodes of earlier releases keep working. Tests/Compatibility/README.md describes the fixtures.
+# shellcheck source=lib.sh
+source "$(dirname "$0")/lib.sh"
 repository=$(cd "$(dirname "$0")/../.." && pwd -P)
-parley=${PARLEY_BIN:-$repository/.build/release/parley}
-tools=$repository/../shared/compat
-export PORT=${PORT:-17071}
-[ -r "$tools/upgrade.sh" ] || { echo "compat: left out: no ../shared/compat beside the repository"; exit 0; }
-failed=0
-try() { # try NAME COMMAND...
-    local name=$1
-    shift
-    if "$@"; then echo "compat: ok: $name"; else
-        failed=$((failed + 1))
-        echo "compat: FAILED: $name"
-    fi
-}
-# same_api RELEASE: nothing that was promised is missing. That a parameter is needed may be said later, if the release
-# refused requests without it, too.
-same_api() {
-    local work found line method path parameter others refused status=0 node
-    found=$(python3 "$tools/openapi_diff.py" "$1/openapi.json" "$repository/openapi/openapi.json") && return
-    work=$(mktemp -d)
-    xz -dc "$1/parley.xz" >"$work/parley" && chmod +x "$work/parley"
-    "$work/parley" serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$work/n1" </dev/null >"$work/log" 2>&1 &
-    node=$!
-    for _ in $(seq 100); do curl -fs -o /dev/null "127.0.0.1:$PORT/readyz" && break; sleep 0.1; done
-    while IFS= read -r line; do
-        read -r method path parameter _ <<<"$line"
-        others=$(needed "${method,,}" "${path%:}" | grep -vx "$parameter" | sed 's/$/=1/' | paste -sd '&')
-        refused=$(curl -s -m 5 -X "$method" "127.0.0.1:$PORT$(sed 's/{[a-z_]*}/1/g; s/:$//' <<<"$path")?$others" | jq -r .parameter)
-        [[ $line = *" is newly required" && $refused = "$parameter" ]] || { status=1; echo "$line"; }
-    done <<<"$found"
-    kill "$node"; wait "$node" || true
-    rm -rf "$work"
-    return $status
-}
-needed() { # needed METHOD PATH: the query parameters that a request must have
+fixtures=$repository/Tests/Compatibility
+openapi=$repository/openapi/openapi.json
+old=$WORK/old-parley
+
+reset() { end_all; rm -rf "$WORK"/n?; }
+query_parameters() { # query_parameters METHOD PATH: the required ones
     jq -r --arg method "$1" --arg path "$2" '. as $all | .paths[$path][$method].parameters[]
         | if has("$ref") then $all.components.parameters[."$ref" | split("/") | last] else . end
-        | select(.in == "query" and .required).name' "$repository/openapi/openapi.json"
+        | select(.in == "query" and .required).name' "$openapi"
 }
-for release in "$tools"/*/; do
-    name=$(basename "$release")
-    try "the API of $name" same_api "${release%/}"
-    try "the commands of $name" python3 "$tools/commands_diff.py" "$release/commands.json" "$parley"
-    try "the data of $name" bash "$tools/open.sh" "$parley" "$release"
-    try "nodes of $name, replaced one by one" bash "$tools/upgrade.sh" "$parley" "$release"
+# A parameter may become required in the document if the release already rejected requests without it.
+check_api() { # check_api RELEASE
+    local differences line method path parameter others
+    differences=$(python3 "$fixtures/openapi_diff.py" "$fixtures/$1/openapi.json.xz" "$openapi")
+    no_output "$1: the API is still there" sed '/: [^ ]* is newly required$/d' <<<"$differences"
+    differences=$(sed -n '/: [^ ]* is newly required$/p' <<<"$differences")
+    [ -n "$differences" ] || return 0
+    [ -e "$old" ] || { skip "$1: newly required parameters need the release's program in ../shared"; return; }
+    NODES=1 PARLEY_BIN=$old start 1
+    wait_ready
+    while IFS= read -r line; do
+        read -r method path parameter _ <<<"$line"
+        others=$(query_parameters "${method,,}" "${path%:}" | sed "/^$parameter\$/d; s/\$/=1/" | paste -sd '&')
+        path=$(sed 's/{[a-z_]*}/1/g; s/:$//' <<<"$path")
+        same "$1: $line, but the release required it too" "$parameter" \
+            "$(curl -s -m 5 -X "$method" "$(url 1)$path?$others" | jq -r .parameter)"
+    done <<<"$differences"
+    reset
+}
+
+# Prints the cluster's contents, without the fields that change by themselves. The format is that of answers.txt.
+dump() { # dump URL
+    local key path volatile='remaining|expires|_in_ms|oldest|lag|node$|leader_url|age|next_run|since|^id$|^time$|contact'
+    get "$1/kv/bytes" | sha256sum
+    for key in text/gr%C3%B6%C3%9Fe empty changed count leased/x leased/own t/a t/b many/299; do
+        echo "$key=$(get "$1/kv/$key")"
+    done
+    for path in '/kv?limit=1000' '/kv/changed?history' '/leases/day?keys' /locks/deploy /locks/read /elections/boss \
+        /semaphores/gpu /barriers/start /queues/mail '/tasks?kind=thumb' '/tasks?kind=once' /workers /schedules/nightly \
+        /jobs /groups/g /participants /compaction /requests/key:once-7 '/kv?prefix=big/&count'; do
+        echo "## $path"
+        curl -sS -m 20 "$1$path" | jq -S --arg volatile "$volatile" \
+            'walk(if type == "object" then with_entries(select(.key | test($volatile) | not)) else . end)'
+    done
+}
+check_data() { # check_data RELEASE
+    tar -C "$WORK" -xJf "$fixtures/$1/data.tar.xz"
+    xz -dc "$fixtures/$1/answers.txt.xz" >"$WORK/expected"
+    start_all
+    wait_ready
+    dump "$(url 2)" >"$WORK/actual"
+    check "$1: its data directories give the same responses" diff "$WORK/expected" "$WORK/actual"
+    same "$1: and accept writes" 201 "$(status -X PUT "$(url 3)/kv/new" -d works)"
+    reset
+}
+
+dump_secured() {
+    local resource typed=(curl -sS -m 20 -o /dev/null -w '%{http_code} %{content_type}\n')
+    printf '%s\n' "$(status "$(url 1)/kv/app/page")"
+    "${typed[@]}" -u reader:fixture-only "$(url 1)/kv/app/page"
+    printf '%s\n' "$(status -u reader:fixture-only "$(url 1)/kv/app/hidden/x")"
+    "${typed[@]}" --oauth2-bearer "$(<"$WORK/reader.token")" "$(url 1)/kv/app/page"
+    for resource in users roles limits quotas; do
+        get --oauth2-bearer "$(<"$WORK/root.token")" "$(url 1)/auth/$resource" | jq -S .items
+    done
+}
+# Later releases may add fields, so only the lines that disappeared count.
+missing_lines() {
+    dump_secured | tr -d , >"$WORK/actual" && tr -d , <"$WORK/shown" >"$WORK/expected" || return
+    diff --unchanged-line-format= --new-line-format= "$WORK/expected" "$WORK/actual" || [ $? = 1 ]
+}
+check_secured() { # check_secured RELEASE
+    local i
+    tar -C "$WORK" -xJf "$fixtures/$1/secured.tar.xz"
+    start_all
+    wait_ready
+    no_output "$1: its users, roles, limits and quotas are kept" missing_lines
+    reset
+    for i in $NODES; do
+        "$PARLEY_BIN" restore "$WORK/backup.parley" --name "n$i" --data-dir "$WORK/n$i" --cluster-name restored \
+            --cluster "$(cluster)" >/dev/null
+    done
+    start_all --cluster-name restored
+    wait_ready
+    no_output "$1: its backup is restored" missing_lines
+    reset
+}
+
+serves() { # serves VALUE: every node accepts a write and returns the last one
+    local i
+    for i in $NODES; do get -o /dev/null -X PUT "$(url "$i")/kv/$1-$i?timeout=10s" -d "$1" || return; done
+    for i in $NODES; do [ "$(get "$(url "$i")/kv/$1-3")" = "$1" ] || return; done
+}
+replace() { # replace RELEASE NODE PROGRAM STEP
+    end TERM "$2"
+    PARLEY_BIN=$3 start "$2"
+    wait_ready
+    check "$1: rolling upgrade, $4" serves "$4"
+}
+check_upgrade() { # check_upgrade RELEASE
+    [ -e "$old" ] || { skip "$1: the rolling upgrade needs the release's program in ../shared"; return; }
+    PARLEY_BIN=$old start_all
+    wait_ready
+    check "$1: rolling upgrade, all-old" serves all-old
+    replace "$1" 1 "$PARLEY_BIN" one-new
+    replace "$1" 2 "$PARLEY_BIN" two-new
+    replace "$1" 1 "$old" one-rolled-back
+    replace "$1" 1 "$PARLEY_BIN" two-new-again
+    replace "$1" 3 "$PARLEY_BIN" all-new
+    same "$1: the first writes are still there" all-old "$(get "$(url 1)/kv/all-old-2")"
+    reset
+}
+
+for document in "$fixtures"/*/openapi.json.xz; do
+    release=$(basename "$(dirname "$document")")
+    archive=$repository/../shared/compat/$release/parley.xz
+    rm -f "$old"
+    if [ -e "$archive" ]; then
+        xz -dc "$archive" >"$old"
+        chmod +x "$old"
+    fi
+    check_api "$release"
+    no_output "$release: its commands and options are still accepted" \
+        python3 "$fixtures/commands_diff.py" "$fixtures/$release/commands.json.xz" "$PARLEY_BIN"
+    check_data "$release"
+    # The first release had no authentication and no backups.
+    [ "$release" = 78509e5 ] || check_secured "$release"
+    check_upgrade "$release"
 done
-[ "$failed" = 0 ]

@@ -14,17 +14,23 @@ PARLEY_ENDPOINTS=$(endpoints)
 
 # Records each response's status. Waits are shortened, and a stream is left after its first moments.
 curl() {
-    local argument arguments=() limit=10 code=0 wait='^(.*[?&](wait|for))=[0-9]+[smh](.*)$'
+    local argument arguments=() is_stream='' wait='^(.*[?&](wait|for))=[0-9]+[smh](.*)$'
     for argument in "$@"; do
-        [[ $argument != -N && $argument != -sN ]] || limit=0.3
+        [[ $argument != -N && $argument != -sN ]] || is_stream=1
         [[ ! $argument =~ $wait ]] || argument=${BASH_REMATCH[1]}=100ms${BASH_REMATCH[3]}
         [ "$argument" != zoe ] || argument='zoe:at least 8 bytes'
         arguments+=("$argument")
     done
     : >headers
-    command curl -sS -m "$limit" -D headers "${arguments[@]}" || code=$?
-    # On a busy machine the stream may not have started yet.
-    if [ "$code" = 28 ] && [ ! -s headers ]; then command curl -sS -m 2 -D headers "${arguments[@]}" || true; fi
+    if [ -n "$is_stream" ]; then # read it for a moment, and on a busy machine until it has started
+        (exec curl -sS -m 10 -D headers "${arguments[@]}") <&0 &
+        sleep 0.3
+        within 10 test -s headers || true
+        kill $! 2>/dev/null || true
+        wait $! || true
+    else
+        command curl -sS -m 10 -D headers "${arguments[@]}" || true
+    fi
     awk '/^HTTP/ { status = $2 } END { print status ? status : "000" }' headers >>statuses
 }
 is_healthy() {

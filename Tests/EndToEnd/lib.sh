@@ -18,6 +18,7 @@ start() { # start NODE [FLAG...]
         --cluster "$(cluster)" "$@" </dev/null >>"$WORK/n$i.log" 2>&1 &
     PID[$i]=$!
 }
+# shellcheck disable=SC2120 # the flags are optional
 start_all() { local i; for i in $NODES; do start "$i" "$@"; done; }
 signal() { kill "-$1" "${PID[$2]}"; }
 # Ends a node and waits for it; prints nothing, and its exit code is in STATUS.
@@ -74,7 +75,7 @@ finish() { # finish [CODE]: the script's, if something was done since it ended
     end_all
     if [ "$code" != 0 ] && [ "$failed" = 0 ]; then failed=1; say "ended with $code"; fi
     if [ "$failed" = 0 ]; then within 10 rm -rf "$WORK"; else say "logs are in $WORK"; tail -n 5 "$WORK"/n*.log 2>/dev/null || true; fi
-    summary
+    summary || exit 1
 }
 # What ends a script early is told, with its line.
 set -E

@@ -13,7 +13,6 @@ fi
 source "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 ip link set lo up
 
-touch "$WORK/hosts"
+echo "127.0.0.1 localhost" >"$WORK/hosts"
 mount --bind "$WORK/hosts" /etc/hosts
 set_hosts() { printf '%s\n' "127.0.0.1 localhost" "$@" >"$WORK/hosts"; } # set_hosts "ADDRESS NAME"...
-set_hosts
