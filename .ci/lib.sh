@@ -16,7 +16,11 @@ trap 'exit 130' INT TERM
 
 # The same flags as in the README's first command, so that the two share one debug build.
 debug_flags=(--explicit-target-dependency-import-check error -debug-info-format none)
+# Unit tests that .ci/test leaves to .ci/integration: the simulator's own, and the long randomised runs of Raft.
+# shellcheck disable=SC2034 # used by those two
+slow_unit_tests='^(SimulatorTests\.|(Consensus|Replication)Tests\.RandomTests/)'
 
+debug_build() { swift build --build-tests "${debug_flags[@]}"; }
 record_failure() { echo "$1" >>"$results/failures"; }
 
 # step NAME COMMAND...: runs the command and records a failure. Returns 0 either way, so that the next step runs.
@@ -66,7 +70,7 @@ unit_tests() {
     # A test's time limit includes its wait for a thread, so no more tests start than there are threads.
     SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=$(nproc) \
         timeout --foreground 900 swift test --skip-build "${debug_flags[@]}" "$@" 2>&1 | tee "$log" || code=1
-    sed -nE 's/^[^ ]+ +Test (.* skipped(:.*|\.))$/unit tests: \1/p' "$log" >>"$results/skips"
+    sed -nE 's/^[^ ]+ +Test ((".*"|[^ ]+) skipped(: ".*"|\.))$/unit tests: \1/p' "$log" >>"$results/skips"
     grep -a '✘' "$log" | head -n 30 >>"$results/details" || true
     grep -aqE 'Test run with [1-9][0-9]* tests? ' "$log" || { echo "no test run was completed"; code=1; }
     return $code

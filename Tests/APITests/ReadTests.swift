@@ -42,7 +42,10 @@ import Testing
         context.consistency = .stale
         context.lagMilliseconds = 12
         guard case .answer(let stale) = api.render(read: plan, keyspace: fixture.keyspace, context: context)
-        else { return }
+        else {
+            Issue.record("the stale read has no immediate response")
+            return
+        }
         #expect(stale.fieldText("Parley-Consistency") == "stale")
         #expect(stale.fieldText("Parley-Lag-Ms") == "12")
     }

@@ -299,7 +299,10 @@ import Testing
             node.sendDigest(to: NodeID(2), wantsAnswer: true, into: &effects)
             guard case .send(_, let payload)? = effects.first,
                 case .digest(let digest) = try EventMessage(payload[...])
-            else { return }
+            else {
+                Issue.record("no digest was sent")
+                return
+            }
             #expect(digest.first == ends.last.map(EventStream.init(after:)) ?? .first)
             streams += digest.streams.map(\.stream)
             ends.append(digest.last)

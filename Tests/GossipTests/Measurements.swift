@@ -6,7 +6,9 @@ import Testing
 
 /// The figures of this target's documentation. They take minutes, and so are made on demand, in release:
 /// `PARLEY_GOSSIP=1 swift test -c release --filter GossipTests.Measurements`.
-@Suite(.enabled(if: ProcessInfo.processInfo.environment["PARLEY_GOSSIP"] != nil), .serialized)
+@Suite(
+    .enabled(if: ProcessInfo.processInfo.environment["PARLEY_GOSSIP"] != nil, "needs PARLEY_GOSSIP=1"),
+    .serialized)
 struct Measurements {
     private static let seeds: ClosedRange<UInt64> = 1...20
 

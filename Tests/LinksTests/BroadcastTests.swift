@@ -98,7 +98,10 @@ import Testing
         var effects: [Broadcast.Effect] = []
         _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
         #expect(effects.count == 4)
-        guard case .send(_, let bytes) = effects[0] else { return }
+        guard case .send(_, let bytes) = effects[0] else {
+            Issue.record("the first effect is not a send")
+            return
+        }
         func take(_ peer: UInt64) -> Int {
             effects = []
             node.receive(bytes[...], from: NodeID(peer), at: .zero, into: &effects)

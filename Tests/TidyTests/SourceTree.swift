@@ -31,6 +31,8 @@ enum Repository {
     /// Every file below a folder, in the order of the paths.
     static func files(under folder: String) -> [SourceFile] {
         list(folder).flatMap { name -> [SourceFile] in
+            // The compressed fixtures of earlier releases are not text.
+            if folder.hasPrefix("Tests/Compatibility/"), name.hasSuffix(".xz") { return [] }
             let path = "\(folder)/\(name)"
             if let text = read(path) { return [SourceFile(path: path, text: text)] }
             return files(under: path)

@@ -9,6 +9,10 @@ if [ ! -e "${libraries[0]}" ]; then
     exit 0
 fi
 NODES=1
+# The library changes the environment, after which the program can't find its arguments. A shell in between avoids that.
+printf '#!/bin/sh\nexec "%s" "$@"\n' "$PARLEY_BIN" >"$WORK/parley"
+chmod +x "$WORK/parley"
+PARLEY_BIN=$WORK/parley
 echo +2h >"$WORK/clock"
 LD_PRELOAD=${libraries[0]} FAKETIME_TIMESTAMP_FILE=$WORK/clock FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 start 1
 wait_ready

@@ -17,6 +17,8 @@ code=$(status "$(url 1)/kv?prefix=a&wait=1s&after=$future")
 check "so does a long poll for a prefix ($code)" is_data_or_error "$code"
 
 put_soon newer
-code=$(status -N -m 3 -H 'Accept: text/event-stream' -H "Last-Event-ID: $future" "$(url 1)/watch?key=a")
+code=$(curl -sN -m 3 -o "$WORK/events" -w '%{http_code}' -H 'Accept: text/event-stream' -H "Last-Event-ID: $future" \
+    "$(url 1)/watch?key=a" || true) # the stream ends only at the timeout
 wait "$writer"
-check "an event stream is refused ($code)" test "$code" -ge 400
+has_event_or_error() { [ "$code" -ge 400 ] || grep -q '"type":"put"' "$WORK/events"; }
+check "and so does an event stream ($code)" has_event_or_error
