@@ -25,14 +25,13 @@ enum Repository {
     }()
 
     static let sources = files(under: "Sources")
-    static let tests = files(under: "Tests")
+    /// Without the compressed fixtures of earlier releases, which are not text.
+    static let tests = files(under: "Tests").filter { !$0.path.hasSuffix(".xz") }
     static let targets = list("Sources").filter { $0 != "Manual" }.flatMap { list("Sources/\($0)") }.sorted()
 
     /// Every file below a folder, in the order of the paths.
     static func files(under folder: String) -> [SourceFile] {
         list(folder).flatMap { name -> [SourceFile] in
-            // The compressed fixtures of earlier releases are not text.
-            if folder.hasPrefix("Tests/Compatibility/"), name.hasSuffix(".xz") { return [] }
             let path = "\(folder)/\(name)"
             if let text = read(path) { return [SourceFile(path: path, text: text)] }
             return files(under: path)
