@@ -25,7 +25,8 @@ enum Repository {
     }()
 
     static let sources = files(under: "Sources")
-    static let tests = files(under: "Tests")
+    /// Without the compressed fixtures of earlier releases, which are not text.
+    static let tests = files(under: "Tests").filter { !$0.path.hasSuffix(".xz") }
     static let targets = list("Sources").filter { $0 != "Manual" }.flatMap { list("Sources/\($0)") }.sorted()
 
     /// Every file below a folder, in the order of the paths.
