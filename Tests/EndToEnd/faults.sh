@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Faults by API: the experiments of Sources/Manual/TryingOut.md, slow disks, and what is refused.
+# Faults by API: the experiments of Sources/Manual/Testing.md, slow disks, and what is refused.
 . "$(dirname "$0")/lib.sh"
 start_all --enable-faults
 wait_ready

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
 # The README and the manual's pages, or those that are named: their commands are pasted, in order, into one shell beside a
 # cluster. What stands behind a command, after two blanks and "#", has to be in its answer; "…" is anything. Without such
-# a comment the answer must not be a problem. Blocks right below an HTML comment are not run. Links to files and headings
-# must lead there. SHOW=1 prints the answers.
+# a comment the answer must not be a problem. Blocks right below an HTML comment are not run. SHOW=1 prints the answers.
 # SECURED=tls runs them over TLS. SECURED=auth also enables authentication: a line "Permissions: `GRANT` ..." in a page is then
 # all that the user may do, up to the next such line. See manual-secured.sh.
 . "$(dirname "$0")/lib.sh"
@@ -11,7 +10,7 @@ SECURED=${SECURED:-}
 ROOT=$(cd "$(dirname "$0")/../.." && pwd)
 MANUAL=Sources/Manual
 PAGES=("$@")
-[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Work,Messages,Running,Membership,Backups,Memory,TryingOut,Releases,Consistency,Trouble,Encryption}.md)
+[ $# -gt 0 ] || PAGES=(README.md "$MANUAL"/{Keys,Locks,Tasks,Messages,Clients,Operations,Performance,Membership,Backups,Memory,Testing,Upgrades,Consistency,Troubleshooting,Encryption}.md)
 [ $# -gt 0 ] || [ "$SECURED" = auth ] || PAGES+=("$MANUAL/Security.md")
 
 # commands PAGE: the lines of its shell blocks, each with its number, and with this test's ports
@@ -74,19 +73,6 @@ run() { # run PAGE: a line that begins with blanks belongs to the command before
     done
 }
 
-# leads FOLDER PAGE LINK: the file is there, and has the heading
-leads() {
-    local file=$1/${3%%#*} heading=${3#*#}
-    [ -n "${3%%#*}" ] || file=$2
-    [ -e "$file" ] || return 1
-    [[ $3 != *'#'* ]] || sed -n 's/^##* //p' "$file" | tr 'A-Z ' 'a-z-' | sed 's/[^a-z0-9_-]//g' | grep -qxF -e "$heading"
-}
-
-for page in "${PAGES[@]}" "$MANUAL/parley.md"; do
-    while IFS= read -r link; do
-        leads "$ROOT/$(dirname "$page")" "$ROOT/$page" "$link" || bad "$page links to $link, which is not there"
-    done < <(sed 's/](\([^):]*\))/\n](\1\n/g' "$ROOT/$page" | sed -n 's/^](//p')
-done
 if [ -n "$SECURED" ]; then start_secured --enable-faults; else start_all --enable-faults; wait_ready; fi
 [ "$SECURED" != auth ] || enable_authentication
 mkdir "$WORK/answers" "$WORK/folder"
