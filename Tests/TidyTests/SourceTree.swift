@@ -28,9 +28,9 @@ enum Repository {
     static let tests = files(under: "Tests")
     static let targets = list("Sources").filter { $0 != "Manual" }.flatMap { list("Sources/\($0)") }.sorted()
 
-    /// Every file below a folder, in the order of the paths.
+    /// Every text file below a directory, sorted by path. Images are skipped.
     static func files(under folder: String) -> [SourceFile] {
-        list(folder).flatMap { name -> [SourceFile] in
+        list(folder).filter { !$0.hasSuffix(".png") }.flatMap { name -> [SourceFile] in
             let path = "\(folder)/\(name)"
             if let text = read(path) { return [SourceFile(path: path, text: text)] }
             return files(under: path)
