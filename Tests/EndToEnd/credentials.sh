@@ -26,6 +26,16 @@ printf '#!/bin/sh\ncd / && parley auth | jq -r .user\n' >bin/who-am-i
 chmod +x bin/who-am-i
 PATH=$WORK/bin:$PATH
 
+# token create and token revoke, and their aliases
+for verbs in "create revoke" "make end"; do
+    read -r create revoke <<<"$verbs"
+    token=$(admin token "$create" --user alice)
+    same "token $create prints a working token" alice "$(PARLEY_AUTH_TOKEN=$token who-am-i)"
+    id=${token#parley-}
+    admin token "$revoke" "${id%-*}" >/dev/null
+    same "token $revoke invalidates it" 401 "$(status -H "Authorization: Bearer $token" "$(url 1)/auth/whoami")"
+done
+
 # Both names, in commands under a lock
 for name in PARLEY_TOKEN PARLEY_AUTH_TOKEN; do
     same "a command under a lock keeps $name's credential" alice "$(env "$name=$alice" parley lock a -- who-am-i)"

@@ -150,11 +150,12 @@ struct TokenVerb: ParsableCommand {
         commandName: "token",
         abstract: "By what programs are recognised.",
         discussion: """
-              parley token make --name backup --ttl 720h
-              parley token make --user ci --prefix kv:app/ > ci-token
-              parley token end 5d0c2a91b7e46f38
+              parley token create --name backup --ttl 720h
+              parley token create --user ci --prefix kv:app/ > ci-token
+              parley token revoke 5d0c2a91b7e46f38
             """,
-        subcommands: [List.self, Make.self, End.self], defaultSubcommand: List.self)
+        subcommands: [List.self, Create.self, Revoke.self, MakeAlias.self, EndAlias.self],
+        defaultSubcommand: List.self)
 
     /// Lists tokens.
     struct List: ParsableCommand {
@@ -168,10 +169,9 @@ struct TokenVerb: ParsableCommand {
         }
     }
 
-    /// Makes a token.
-    struct Make: ParsableCommand {
+    struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make a token, and print it: it is told once.")
+            abstract: "Create a token and print it. The secret is shown only once.")
         @Option(help: ArgumentHelp("What to call it.", valueName: "text")) var name: String?
         @Option(help: ArgumentHelp("Whose it is, if not one's own.", valueName: "name")) var user: String?
         @Option(
@@ -200,12 +200,26 @@ struct TokenVerb: ParsableCommand {
         }
     }
 
-    /// Ends a token.
-    struct End: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "End a token at once.")
+    struct Revoke: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Revoke a token immediately.")
         @Argument(help: "Its id, as the list tells.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/tokens", id)), connection) }
+    }
+
+    // The earlier names are subcommands, not `aliases`, so that tools which walk the command tree
+    // (man pages, the compatibility check) still find them.
+
+    struct MakeAlias: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "make", abstract: "Alias for 'create'.")
+        @OptionGroup var command: Create
+        func run() throws { try command.run() }
+    }
+
+    struct EndAlias: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
+        @OptionGroup var command: Revoke
+        func run() throws { try command.run() }
     }
 }
 
