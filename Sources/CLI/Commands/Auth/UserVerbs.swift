@@ -172,6 +172,12 @@ struct TokenVerb: ParsableCommand {
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Create a token and print it. The secret is shown only once.")
+        @OptionGroup var options: CreateOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try options.createToken(connection) }
+    }
+
+    struct CreateOptions: ParsableArguments {
         @Option(help: ArgumentHelp("What to call it.", valueName: "text")) var name: String?
         @Option(help: ArgumentHelp("Whose it is, if not one's own.", valueName: "name")) var user: String?
         @Option(
@@ -182,9 +188,8 @@ struct TokenVerb: ParsableCommand {
         var prefix: String?
         @Option(help: ArgumentHelp("How long it is good; for ever if not said.", valueName: "time"))
         var ttl: TimeSpan?
-        @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func createToken(_ connection: ClientOptions) throws {
             let json = object { json in
                 for (member, text) in [("name", name), ("user", user), ("prefix", prefix)] {
                     if let text { json.field(member, text) }
@@ -208,18 +213,21 @@ struct TokenVerb: ParsableCommand {
     }
 
     // The earlier names are subcommands, not `aliases`, so that tools which walk the command tree
-    // (man pages, the compatibility check) still find them.
+    // (man pages, the compatibility check) still find them. They do not wrap the primary commands,
+    // because nesting `ClientOptions` in another option group doubles the startup time.
 
     struct MakeAlias: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "make", abstract: "Alias for 'create'.")
-        @OptionGroup var command: Create
-        func run() throws { try command.run() }
+        @OptionGroup var options: CreateOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try options.createToken(connection) }
     }
 
     struct EndAlias: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
-        @OptionGroup var command: Revoke
-        func run() throws { try command.run() }
+        @Argument(help: "Its id, as the list tells.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try show(Call("DELETE", Call.path("/auth/tokens", id)), connection) }
     }
 }
 
