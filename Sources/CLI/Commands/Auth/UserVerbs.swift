@@ -150,11 +150,12 @@ struct TokenVerb: ParsableCommand {
         commandName: "token",
         abstract: "By what programs are recognised.",
         discussion: """
-              parley token make --name backup --ttl 720h
-              parley token make --user ci --prefix kv:app/ > ci-token
-              parley token end 5d0c2a91b7e46f38
+              parley token create --name backup --ttl 720h
+              parley token create --user ci --prefix kv:app/ > ci-token
+              parley token revoke 5d0c2a91b7e46f38
             """,
-        subcommands: [List.self, Make.self, End.self], defaultSubcommand: List.self)
+        subcommands: [List.self, Create.self, Revoke.self, MakeAlias.self, EndAlias.self],
+        defaultSubcommand: List.self)
 
     /// Lists tokens.
     struct List: ParsableCommand {
@@ -168,10 +169,15 @@ struct TokenVerb: ParsableCommand {
         }
     }
 
-    /// Makes a token.
-    struct Make: ParsableCommand {
+    struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make a token, and print it: it is told once.")
+            abstract: "Create a token and print it. The secret is shown only once.")
+        @OptionGroup var options: CreateOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try options.createToken(connection) }
+    }
+
+    struct CreateOptions: ParsableArguments {
         @Option(help: ArgumentHelp("What to call it.", valueName: "text")) var name: String?
         @Option(help: ArgumentHelp("Whose it is, if not one's own.", valueName: "name")) var user: String?
         @Option(
@@ -182,9 +188,8 @@ struct TokenVerb: ParsableCommand {
         var prefix: String?
         @Option(help: ArgumentHelp("How long it is good; for ever if not said.", valueName: "time"))
         var ttl: TimeSpan?
-        @OptionGroup(title: "Connection") var connection: ClientOptions
 
-        func run() throws {
+        func createToken(_ connection: ClientOptions) throws {
             let json = object { json in
                 for (member, text) in [("name", name), ("user", user), ("prefix", prefix)] {
                     if let text { json.field(member, text) }
@@ -200,9 +205,26 @@ struct TokenVerb: ParsableCommand {
         }
     }
 
-    /// Ends a token.
-    struct End: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "End a token at once.")
+    struct Revoke: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Revoke a token immediately.")
+        @Argument(help: "Its id, as the list tells.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try show(Call("DELETE", Call.path("/auth/tokens", id)), connection) }
+    }
+
+    // The earlier names are subcommands, not `aliases`, so that tools which walk the command tree
+    // (man pages, the compatibility check) still find them. They do not wrap the primary commands,
+    // because nesting `ClientOptions` in another option group doubles the startup time.
+
+    struct MakeAlias: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "make", abstract: "Alias for 'create'.")
+        @OptionGroup var options: CreateOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try options.createToken(connection) }
+    }
+
+    struct EndAlias: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
         @Argument(help: "Its id, as the list tells.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/tokens", id)), connection) }
