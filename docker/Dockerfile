@@ -8,7 +8,7 @@ COPY Package.swift ./
 COPY openapi ./openapi
 COPY Sources ./Sources
 COPY Tests ./Tests
-# Without debug information, which takes time to make; the symbol names are there, for readable stack traces.
+# Omits debug information to speed up the build, but keeps symbol names for readable stack traces.
 RUN swift build -c release --static-swift-stdlib -debug-info-format none --product parley \
  && install -D "$(swift build -c release --static-swift-stdlib --show-bin-path)/parley" /out/parley \
  && strip --strip-debug /out/parley

@@ -1,4 +1,4 @@
-# Three nodes on one machine: curl http://127.0.0.1:7071/leader, and 7072, 7073.
+# Three nodes on one machine: curl http://127.0.0.1:7071/leader (the others are on ports 7072 and 7073).
 x-node: &node
   image: parley:dev
   build:

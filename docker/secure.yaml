@@ -1,9 +1,10 @@
-# Three encrypted nodes that let only users in, on one machine, beside those of compose.yaml if they run:
+# Three nodes with TLS and authentication on one machine. They can run alongside those of compose.yaml:
 #   docker compose -f docker/secure.yaml up -d
 #   show() { docker compose -f docker/secure.yaml run --rm -T users "cat /authority/$1"; }
 #   show ca.crt >ca.crt && export PARLEY_AUTH_TOKEN=$(show root.token)
 #   curl --cacert ca.crt -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" https://127.0.0.1:7081/leader
-# and 7082, 7083; with --cacert alone nobody gets in. Each `up` renews the nodes' certificates, which are good for 825 days.
+# The others are on ports 7082 and 7083. --cacert alone does not authenticate a client.
+# Each `up` renews the nodes' certificates, which are valid for 825 days.
 x-image: &image
   image: parley:dev
   build:
@@ -29,7 +30,7 @@ x-settings: &settings
   PARLEY_TLS_KEY: /var/lib/parley/tls/node.key
   PARLEY_TLS_CLIENT_CA: /var/lib/parley/tls/ca.crt
 services:
-  # Makes the authority, which no node sees, and gives each node its certificate.
+  # Creates the CA, whose private key no node can read, and issues a certificate to each node.
   certificates:
     <<: *image
     user: "0"
@@ -73,7 +74,7 @@ services:
       PARLEY_ADVERTISE: https://127.0.0.1:7083
     ports: ["127.0.0.1:7083:7070"]
     volumes: ["s3:/var/lib/parley"]
-  # Makes the first administrator, root, and lets only users in from then on.
+  # Creates the first administrator, root, and enables authentication.
   users:
     <<: *image
     restart: on-failure

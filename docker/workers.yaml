@@ -1,4 +1,4 @@
-# Workers beside the nodes of compose.yaml, as many as --scale says; each runs worker.sh, which needs only curl.
+# Workers for the cluster in compose.yaml; --scale sets their number. Each runs worker.sh, which needs only curl.
 services:
   worker:
     image: parley:dev

@@ -11,7 +11,7 @@ import textwrap
 # Those of the head; exit-with-stdin would stop the service, which has no standard input.
 LEFT_OUT = {"listen", "cluster", "tls-cert", "tls-key", "tls-client-ca", "exit-with-stdin", "version", "help"}
 # What the unit sets.
-OF_UNIT = {"name": "what `hostname` prints", "data-dir": "/var/lib/parley"}
+OF_UNIT = {"name": "the output of `hostname`", "data-dir": "/var/lib/parley"}
 
 
 def variable(name):
@@ -32,7 +32,7 @@ def main():
         name = option["preferredName"]["name"]
         if name in LEFT_OUT or not option["shouldDisplay"]:
             continue
-        text = option["abstract"].replace("may be repeated", "several with commas between them")
+        text = option["abstract"].replace("may be repeated", "separate multiple values with commas")
         text = re.sub(r"--([a-z-]+)", lambda other: variable(other[1]), text)
         if name in OF_UNIT:
             text += f" (default: {OF_UNIT[name]})"

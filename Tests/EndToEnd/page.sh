@@ -63,7 +63,7 @@ sees "what is to be done" '["mail", "thumb", "0 of 4", "nightly", "shards", "w7"
 page do 'click("#list-tasks-part .open"), click("#list-queues-part .open")'
 sees "with what users wrote as text" 'text(".more").includes("<b>bold</b>") && text(".more").includes("<script>") && !document.querySelector("main b b, main img")'
 view messages
-sees "messages, states and events" '["ann", "ben", "waits to be read", "n2", "v42"].every((word) => text("main").includes(word))'
+sees "messages, states and events" '["ann", "ben", "in inbox", "n2", "v42"].every((word) => text("main").includes(word))'
 view algorithms/lock
 sees "an algorithm with those who are in its states" 'text(".states .taken").includes("deploy bob") && text(".states .taken").includes("deploy alice")'
 view figures
@@ -106,7 +106,7 @@ sees "a pause is shown" "text('.node.paused .name') === 'n$l'"
 sees "another node is seen to lead" "/^n\\d leads/.test(text('h1')) && !text('h1').startsWith('n$l ')"
 sees "with the steps and their causes" 'text(".steps").includes("heard leader") || text(".steps").includes("election won")'
 page do 'all(".steps .time").at(-1).click()'
-sees "one can go back" 'text(".then").startsWith("As n1 knew it") && document.querySelector(".picture.past")'
+sees "one can go back" 'text(".then").startsWith("As seen by n1") && document.querySelector(".picture.past")'
 page do 'click(".then button")'
 sees "and come back" '!document.querySelector(".then")'
 page do "click('[aria-label=\"Cut the link between n1 and n2\"]')"
@@ -133,7 +133,7 @@ quiet "the browser tells of the refusal alone" 'contains("412") | not'
 view cluster
 page until 'document.querySelector(".condition.ok, .condition.degraded")'
 end KILL 1
-sees "a dead node is noticed, and others are offered" 'text(".condition.lost").includes("does not answer") && all(".condition a").length === 2'
+sees "a dead node is noticed, and others are offered" 'text(".condition.lost").includes("is not responding") && all(".condition a").length === 2'
 start 1 --enable-faults
 sees "and when it is back the page goes on" 'document.querySelector(".condition.ok") && text("h1").includes("leads")'
 make -X POST "$P/leader/transfer?to=n1&wait=5s"
@@ -148,7 +148,7 @@ make -H "$A" -X PUT "$P/auth/users/zoe" --json '{"password":"correct horse","rol
 make -H "$A" -X PUT "$P/auth?enabled=true"
 sees "who is unknown is asked" 'document.querySelector("#signin")'
 page do 'document.querySelector("[name=user]").value = "zoe", document.querySelector("[name=password]").value = "correct horse", document.querySelector("form").requestSubmit()'
-sees "and then sees what is his" 'text(".who").includes("zoe") && text("main").includes("You may not see this")'
+sees "and then sees what is his" 'text(".who").includes("zoe") && text("main").includes("Permission denied: you need read permission")'
 page console
 view keys/config/db
 sees "and no button for what he may not do" 'text("#value") === "host=mine" && !document.querySelector("#edit")'

@@ -55,17 +55,17 @@ function draw() {
                 ),
             ),
         ),
-        h("p.hint", `Each of these states is that of ${current.subject}. Source: ${current.source}`),
+        h("p.hint", `These states apply to ${current.subject}. Source: ${current.source}`),
         h(
             "div.columns",
             h(
                 "section",
-                { "aria-label": "What happens" },
+                { "aria-label": "Activity" },
                 isOwn && picture(width, null, refresh),
-                h("h2", "What this node has done"),
-                steps.length ? stepList(steps.slice(-40)) : h("p.empty", "No step has been told yet."),
+                h("h2", "Recent transitions on this node"),
+                steps.length ? stepList(steps.slice(-40)) : h("p.empty", "No transitions yet."),
             ),
-            h("section", { "aria-label": "How it is told" }, states(steps), transitions(steps), messages()),
+            h("section", { "aria-label": "Specification" }, states(steps), transitions(steps), messages()),
         ),
     );
 }
@@ -120,8 +120,8 @@ function transitions(steps) {
         );
     });
     return [
-        h("h2", { id: "transitions" }, "Steps"),
-        wideTable("transitions", ["From", "To", "If", "Taken", "Last"], rows),
+        h("h2", { id: "transitions" }, "Transitions"),
+        wideTable("transitions", ["From", "To", "Condition", "Count", "Last seen"], rows),
     ];
 }
 

@@ -6,7 +6,7 @@ const allowances = new Map();
 /// The node refused a request, or did not answer (code "no_answer").
 export class Refusal extends Error {
     constructor(problem, status) {
-        super(problem.detail ?? problem.title ?? "The node refused.");
+        super(problem.detail ?? problem.title ?? "The node rejected the request.");
         this.problem = problem;
         this.code = problem.code;
         this.status = status;
@@ -88,10 +88,10 @@ export async function send(path, { method = "GET", headers = {}, body, signal = 
         });
     } catch (error) {
         if (error.name === "AbortError") throw error;
-        throw new Refusal({ code: "no_answer", detail: "This node does not answer." }, 0);
+        throw new Refusal({ code: "no_answer", detail: "This node is not responding." }, 0);
     }
     if (response.ok) return response;
-    const problem = await response.json().catch(() => ({ detail: `The node answered ${response.status}.` }));
+    const problem = await response.json().catch(() => ({ detail: `HTTP status ${response.status}.` }));
     if (response.status === 401) session.onunknown(problem);
     if (response.status === 412) session.least = problem.current_revision;
     // The cluster has begun anew meanwhile.

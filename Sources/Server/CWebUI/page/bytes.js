@@ -11,7 +11,7 @@ export function bytesOf(object, name) {
 /// Such a member as text, or how much of what is no text there is.
 export function textOf(object, name) {
     if (object[name] !== undefined || object[`${name}_b64`] === undefined) return object[name];
-    return `(${bytesOf(object, name).length} bytes, not text)`;
+    return `(${bytesOf(object, name).length} bytes of binary data)`;
 }
 
 /// Bytes as they stand in a path: whatever is not a plain letter as %XX, but for slashes, which stay.

@@ -57,8 +57,8 @@ function draw() {
         h(
             "p.then",
             { role: "status" },
-            `As ${here()} knew it at ${moment(steps[last].time, { exact: true })}. `,
-            h("button", { onclick: () => choose(null) }, "Back to now"),
+            `As seen by ${here()} at ${moment(steps[last].time, { exact: true })}. `,
+            h("button", { onclick: () => choose(null) }, "Back to live view"),
         );
     show(
         place,
@@ -66,7 +66,7 @@ function draw() {
         !past && findings(),
         h(
             "div.columns",
-            h("section", { "aria-label": "Picture" }, then, picture(width, past, refresh)),
+            h("section", { "aria-label": "Cluster diagram" }, then, picture(width, past, refresh)),
             timeline(steps, last, width),
         ),
         nodes(live.cluster.members),
@@ -80,9 +80,9 @@ function draw() {
 function sentence({ leader, term, members, quorum, fault_tolerance: spare }) {
     const reached = members.filter((member) => member.role === "voter" && member.alive === "alive").length;
     if (reached < quorum)
-        return `${here()} reaches too few nodes for a majority: nothing can be written here.`;
-    if (!leader) return `${here()} knows no leader in term ${term}; there may be an election.`;
-    return `${leader} leads in term ${term}. Of ${members.length} nodes, ${spare === 0 ? "none" : spare} more may fail.`;
+        return `${here()} cannot reach a quorum, so writes through this node fail.`;
+    if (!leader) return `${here()} has no leader in term ${term}; an election may be in progress.`;
+    return `${leader} leads in term ${term}. Fault tolerance: ${spare} of ${members.length} nodes.`;
 }
 
 // MARK: History
@@ -123,7 +123,7 @@ function timeline(steps, last, width) {
             "div.bar",
             h(
                 "label",
-                "Go back ",
+                "Rewind ",
                 h("input", {
                     type: "range",
                     id: "moment",
@@ -145,7 +145,7 @@ function timeline(steps, last, width) {
         ),
         strip(steps, here(), others, { start: end - minutes * 60_000, end, width, pick, at }),
         stepList(steps.slice(Math.max(0, last + 1 - rowsShown), last + 1), choose),
-        steps.length === 0 && h("p.empty", "No step has been taken since this node began."),
+        steps.length === 0 && h("p.empty", "No transitions since this node started."),
     );
 }
 
@@ -153,11 +153,11 @@ function timeline(steps, last, width) {
 
 const headings = [
     "Node",
-    "Part",
+    "Role",
     "State",
-    "Behind",
+    "Lag",
     "Round trip",
-    "Heard",
+    "Last contact",
     "Version",
     "Term",
     "Revision",
@@ -186,8 +186,8 @@ function nodes(members) {
         session.sees("participants") &&
             h(
                 "div.bar",
-                h("button", { id: "ask-all", onclick: askAll }, "Ask each node for its term and revision"),
-                survey && `They are those of ${moment(survey.time)}.`,
+                h("button", { id: "ask-all", onclick: askAll }, "Query each node's term and revision"),
+                survey && `As of ${moment(survey.time)}.`,
             ),
     );
 }
@@ -198,15 +198,15 @@ function row(member) {
     const told = survey?.states[name]?.state;
     const canLead = mayLead && role === "voter" && state !== "leader" && health === "ok";
     const cells = [
-        wanted ? `${role}, to be ${wanted}` : role,
+        wanted ? `${role}, becoming ${wanted}` : role,
         health === "ok" ? state : `${state}, ${health}`,
         lag(member),
         (!isHere && roundTrip(here(), name)) || "–",
-        isHere ? "this page" : heard(member),
+        isHere ? "this node" : heard(member),
         version ?? "–",
         told ? count(told.term) : "–",
         told ? count(told.revision) : "–",
-        canLead && h("button", { onclick: () => handOver(name) }, "Let it lead"),
+        canLead && h("button", { onclick: () => handOver(name) }, "Make leader"),
     ];
     return h(
         "tr",

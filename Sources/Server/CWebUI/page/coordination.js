@@ -23,7 +23,7 @@ const line = (items, name, more = []) =>
             since(item),
             ...more.map(([, value]) => value(item)),
         ],
-        "Nobody waits.",
+        "No waiters.",
     );
 
 const locks = new List({
@@ -36,23 +36,23 @@ const locks = new List({
         [
             "Held by",
             (lock) =>
-                lock.holder?.owner ?? (lock.holder_count ? `${count(lock.holder_count)} readers` : "nobody"),
+                lock.holder?.owner ?? (lock.holder_count ? `${count(lock.holder_count)} readers` : "none"),
         ],
         ["Token", (lock) => lock.holder?.token ?? "–"],
-        ["Ends in", (lock) => left(lock.holder ?? {})],
+        ["Expires in", (lock) => left(lock.holder ?? {})],
         ["Waiting", (lock) => count(lock.queue_length)],
     ],
     async more({ name }) {
         const lock = await at("locks", name);
         return () => [
             lock.readers.length > 0 &&
-                smallTable(["Reader", "Token", "Since", "Ends in"], lock.readers, (reader) => [
+                smallTable(["Reader", "Token", "Since", "Expires in"], lock.readers, (reader) => [
                     reader.owner,
                     reader.token,
                     since(reader),
                     left(reader),
                 ]),
-            line(lock.queue, "Waiting", [["To", (waiter) => waiter.mode]]),
+            line(lock.queue, "Waiting", [["Mode", (waiter) => waiter.mode]]),
         ];
     },
 });
@@ -64,10 +64,10 @@ const elections = new List({
     hint: 'curl -X POST "$P/elections/scheduler/campaign?candidate=me&ttl=60s"',
     columns: [
         ["Election", named],
-        ["Leader", (election) => election.leader?.candidate ?? "nobody"],
+        ["Leader", (election) => election.leader?.candidate ?? "none"],
         ["Value", (election) => election.leader?.value ?? ""],
         ["Term", (election) => election.leader?.term ?? "–"],
-        ["Ends in", (election) => left(election.leader ?? {})],
+        ["Expires in", (election) => left(election.leader ?? {})],
         ["Waiting", (election) => count(election.queue_length)],
     ],
     async more({ name }) {
@@ -92,10 +92,10 @@ const semaphores = new List({
         const semaphore = await at("semaphores", name);
         return () => [
             smallTable(
-                ["Holder", "Permits", "Token", "Since", "Ends in"],
+                ["Holder", "Permits", "Token", "Since", "Expires in"],
                 semaphore.holders,
                 (holder) => [holder.owner, holder.permits, holder.token, since(holder), left(holder)],
-                "Nobody holds any.",
+                "No permits are held.",
             ),
             line(semaphore.queue, "Waiting", [["Permits", (waiter) => waiter.permits]]),
         ];
@@ -119,8 +119,8 @@ const barriers = new List({
             smallTable(
                 ["Member", "Since", ""],
                 barrier.members,
-                (member) => [member.member, since(member), member.waiting ? "waits" : ""],
-                "Nobody has arrived.",
+                (member) => [member.member, since(member), member.waiting ? "waiting" : ""],
+                "No members have arrived.",
             );
     },
 });
@@ -132,9 +132,9 @@ const leases = new List({
     hint: 'curl -X POST "$P/leases?ttl=30s&id=web1"',
     columns: [
         ["Lease", (lease) => lease.id],
-        ["Of", (lease) => lease.name ?? ""],
-        ["Ends in", left],
-        ["Time", (lease) => span(lease.ttl_ms)],
+        ["Name", (lease) => lease.name ?? ""],
+        ["Expires in", left],
+        ["TTL", (lease) => span(lease.ttl_ms)],
         ["Granted", (lease) => moment(lease.granted_at)],
     ],
     async more({ id }) {
@@ -142,7 +142,7 @@ const leases = new List({
         const held = lease.locks.map((lock) => `${lock.kind} ${lock.name}`).join(", ");
         return () =>
             facts([
-                ["Ends with it", lease.keys.length + lease.locks.length === 0 ? "nothing" : held],
+                ["Attached", lease.keys.length + lease.locks.length === 0 ? "nothing" : held],
                 ["Keys", lease.keys.slice(0, 50).map((key) => h("div", keyLink(key)))],
             ]);
     },

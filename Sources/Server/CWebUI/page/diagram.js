@@ -3,11 +3,11 @@
 import { s } from "./html.js";
 
 const roleWords = {
-    leader: "leads",
-    follower: "follows",
-    candidate: "stands",
-    preCandidate: "asks around",
-    learner: "learns",
+    leader: "leader",
+    follower: "follower",
+    candidate: "candidate",
+    preCandidate: "pre-vote",
+    learner: "learner",
     dead: "dead",
     suspect: "suspected",
     left: "left",
@@ -88,7 +88,7 @@ function circle({ name, role, isHere, note, isPaused }, { x, y }, radius, action
         role === "leader" && s("circle.ring", { cx: x, cy: y, r: radius + 4 }),
         s("text.name", { x, y: y - 2 }, name.length > 9 ? `${name.slice(0, 8)}…` : name),
         s("text.role", { x, y: y + 13 }, state),
-        s("text.label", { x, y: y + radius + 17 }, [isHere && "this page", note].filter(Boolean).join(", ")),
+        s("text.label", { x, y: y + radius + 17 }, [isHere && "this node", note].filter(Boolean).join(", ")),
         s("title", `${name} ${state}`),
     ];
     const edge = { x: x + radius * 0.8, y: y - radius * 0.8 };

@@ -69,5 +69,5 @@ export function difference(before, after) {
             parts.push(h(sign === "+" ? "ins" : sign === "-" ? "del" : "span", {}, `${sign} ${text}\n`));
         else if (place === 0 || isNear[place - 1]) parts.push(h("span.gap", "…\n"));
     });
-    return h("pre.difference", lines.some(({ sign }) => sign !== " ") ? parts : "They are alike.");
+    return h("pre.difference", lines.some(({ sign }) => sign !== " ") ? parts : "No differences.");
 }

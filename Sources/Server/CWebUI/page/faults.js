@@ -121,7 +121,7 @@ export function faultBar(done) {
                         { "data-key": fault.id },
                         `${describe(fault)}, ${span(fault.expires_in_ms)} left `,
                         fault.kind !== "pause" &&
-                            h("button", { onclick: () => attempt(done, () => end(fault)) }, "End"),
+                            h("button", { onclick: () => attempt(done, () => end(fault)) }, "Remove"),
                     ),
                 ),
             ),
@@ -141,6 +141,6 @@ function describe(fault) {
         case "one_way":
             return `Cut from ${names(fault.from)} to ${names(fault.to)}`;
         default:
-            return `${isBroken(fault) ? "Cut" : "Bad link"} from ${fault.from} to ${fault.to}`;
+            return `${isBroken(fault) ? "Cut" : "Degraded link"} from ${fault.from} to ${fault.to}`;
     }
 }

@@ -5,7 +5,7 @@ import { quantile, rate, readMetrics, sum } from "./metrics.js";
 import { plot } from "./plot.js";
 import { count, size, span } from "./words.js";
 
-export const title = "Figures";
+export const title = "Metrics";
 
 const lookEvery = 5000;
 const longest = 15 * 60_000;
@@ -22,41 +22,41 @@ const plots = [
         {
             read: (before, now) => rate(before, now, http, 'method="get"'),
             write: (before, now) => rate(before, now, http) - rate(before, now, http, 'method="get"'),
-            refused: (before, now) =>
+            errors: (before, now) =>
                 rate(before, now, http, 'status="4') + rate(before, now, http, 'status="5'),
         },
     ],
     [
-        "Time to read a key",
+        "Key read latency",
         span,
         {
-            half: (before, now) => quantile(before, now, 0.5, latency, oneKey, 'method="get"'),
-            "99 %": (before, now) => quantile(before, now, 0.99, latency, oneKey, 'method="get"'),
+            p50: (before, now) => quantile(before, now, 0.5, latency, oneKey, 'method="get"'),
+            p99: (before, now) => quantile(before, now, 0.99, latency, oneKey, 'method="get"'),
         },
     ],
     [
-        "Time to write a key",
+        "Key write latency",
         span,
         {
-            half: (before, now) => quantile(before, now, 0.5, latency, oneKey, 'method="put"'),
-            "99 %": (before, now) => quantile(before, now, 0.99, latency, oneKey, 'method="put"'),
+            p50: (before, now) => quantile(before, now, 0.5, latency, oneKey, 'method="put"'),
+            p99: (before, now) => quantile(before, now, 0.99, latency, oneKey, 'method="put"'),
         },
     ],
     [
-        "Time to make the log durable",
+        "WAL fsync latency",
         span,
         {
-            half: (before, now) => quantile(before, now, 0.5, "parley_wal_fsync_seconds"),
-            "99 %": (before, now) => quantile(before, now, 0.99, "parley_wal_fsync_seconds"),
+            p50: (before, now) => quantile(before, now, 0.5, "parley_wal_fsync_seconds"),
+            p99: (before, now) => quantile(before, now, 0.99, "parley_wal_fsync_seconds"),
         },
     ],
     [
-        "Processor",
+        "CPU",
         (value) => `${value.toFixed(1)} %`,
         { "of one core": (before, now) => 100 * rate(before, now, "process_cpu_seconds_total") },
     ],
     [
-        "Traffic with clients",
+        "Client traffic",
         each(size),
         {
             received: (before, now) => rate(before, now, "parley_http_received_bytes_total"),
@@ -120,7 +120,7 @@ function draw() {
     const start = Math.min(oldest, end - 60_000);
     show(
         place,
-        h("h1", "Figures of this node"),
+        h("h1", "Metrics of this node"),
         h(
             "div.figures",
             plots.map(([title, unit, series]) =>

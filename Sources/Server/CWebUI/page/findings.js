@@ -39,7 +39,7 @@ export function findings() {
     return h(
         "section",
         { "aria-labelledby": "findings" },
-        h("h2", { id: "findings" }, "What is wrong"),
+        h("h2", { id: "findings" }, "Problems"),
         h(
             "ul.findings",
             findings.map(({ severity, detail, effect, next }) =>

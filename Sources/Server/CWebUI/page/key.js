@@ -125,7 +125,7 @@ export function drawKey(redraw) {
         { "aria-labelledby": "key", "data-key": `key ${path}` },
         h("p.back", h("a", { href: "#keys" }, "← All keys")),
         h("h2", { id: "key" }, name),
-        item ? about(item) : h("p.empty", { role: "status" }, "There is no such key."),
+        item ? about(item) : h("p.empty", { role: "status" }, "This key does not exist."),
         problem && h("p.problem", { role: "alert" }, problem),
         edit?.mine !== undefined ? conflict(redraw) : edit ? editor(redraw) : value(redraw),
         !edit && versions(redraw),
@@ -135,7 +135,7 @@ export function drawKey(redraw) {
 function about(item) {
     const lease =
         item.lease &&
-        `, ends with lease ${item.lease}${item.remaining_ms ? ` in ${span(item.remaining_ms)}` : ""}`;
+        `, expires with lease ${item.lease}${item.remaining_ms ? ` in ${span(item.remaining_ms)}` : ""}`;
     return h(
         "p.hint",
         `Revision ${count(item.revision)}, version ${count(item.version)}, ${size(bytesOf(item, "value").length)}`,
@@ -159,18 +159,18 @@ function value(redraw) {
     return [
         item && h("pre", { id: "value", tabindex: 0, "aria-label": "Value" }, shown),
         text?.length > longestShown &&
-            h("p.hint", "This is the beginning; it is too long to be changed here."),
+            h("p.hint", "The value is truncated, and too long to edit here."),
         mayWrite &&
             h(
                 "div.bar",
                 (!item || isEditable(text)) &&
-                    h("button", { id: "edit", onclick: begin }, item ? "Edit" : "Make it"),
+                    h("button", { id: "edit", onclick: begin }, item ? "Edit" : "Create"),
                 item && !isLeaving && h("button", { onclick: change({ isLeaving: true }) }, "Delete"),
                 item &&
                     isLeaving && [
-                        "Delete it for good? ",
+                        "Delete this key permanently? ",
                         h("button", { onclick: () => remove(redraw) }, "Yes, delete"),
-                        h("button", { onclick: change({ isLeaving: false }) }, "Keep it"),
+                        h("button", { onclick: change({ isLeaving: false }) }, "Cancel"),
                     ],
             ),
     ];
@@ -195,7 +195,7 @@ function editor(redraw) {
             h(
                 "p.hint",
                 { role: "status" },
-                "Somebody has changed it meanwhile: saving will ask you what to do.",
+                "Another client has changed this key. Saving will show the conflict.",
             ),
         h(
             "div.bar",
@@ -220,18 +220,18 @@ function conflict(redraw) {
         h(
             "p.problem",
             item
-                ? `Not saved: somebody has written revision ${count(item.revision)} meanwhile.`
-                : "Not saved: somebody has deleted the key meanwhile.",
+                ? `Not saved: another client has written revision ${count(item.revision)}.`
+                : "Not saved: another client has deleted the key.",
         ),
-        item && [h("p", "From theirs (−) to yours (+):"), difference(theirs, edit.mine)],
+        item && [h("p", "Current value (−) and your edit (+):"), difference(theirs, edit.mine)],
         h(
             "div.bar",
             h(
                 "button",
                 { onclick: () => save(edit.mine, item?.revision ?? null, redraw) },
-                "Write mine over it",
+                "Overwrite",
             ),
-            h("button", { onclick: () => stop(redraw) }, "Keep theirs"),
+            h("button", { onclick: () => stop(redraw) }, "Discard my edit"),
         ),
     );
 }
@@ -261,7 +261,7 @@ function versions(redraw) {
                         },
                         `Version ${count(version.version)}`,
                     ),
-                    ` of ${moment(version.time)}, revision ${count(version.revision)}${version.old ? "" : ", the first"}`,
+                    ` at ${moment(version.time)}, revision ${count(version.revision)}${version.old ? "" : ", created"}`,
                     version.revision === seen &&
                         difference(version.old ? textOf(version.old, "value") : "", textOf(version, "value")),
                 ),

@@ -72,7 +72,7 @@ function latest() {
     return h(
         "section",
         { "aria-labelledby": "changes" },
-        h("h2", { id: "changes" }, "What has changed"),
+        h("h2", { id: "changes" }, "Recent changes"),
         h(
             "label",
             "since revision ",
@@ -82,7 +82,7 @@ function latest() {
         changes &&
             !problem &&
             (changes.items.length === 0
-                ? h("p.empty", "Nothing.")
+                ? h("p.empty", "No changes.")
                 : h(
                       "ul.plain",
                       changes.items.map((item) =>
@@ -110,7 +110,7 @@ function newKey() {
             await write(path, value.value, null);
             location.hash = `#keys/${path}`;
         } catch (refusal) {
-            problem = refusal.status === 412 ? `There is a key ${name.value} already.` : refusal.message;
+            problem = refusal.status === 412 ? `Key ${name.value} already exists.` : refusal.message;
             draw();
         }
     };
@@ -124,6 +124,6 @@ function newKey() {
             h("input", { name: "name", required: true, placeholder: "config/db", autocomplete: "off" }),
         ),
         h("label", "Value", h("textarea", { name: "value", rows: 3, spellcheck: "false" })),
-        h("button", "Make it"),
+        h("button", "Create"),
     );
 }

@@ -62,7 +62,7 @@ export class List {
 
     body(name, redraw) {
         if (!session.sees(this.kind)) {
-            return h("p.empty", `You may not see them: that needs the right to read "${this.kind}".`);
+            return h("p.empty", `Permission denied: you need read permission on "${this.kind}".`);
         }
         if (this.problem) return h("p.problem", { role: "alert" }, this.problem);
         if (!this.answer) return null;
@@ -70,7 +70,7 @@ export class List {
         if (items.length === 0 && this.cursors.length === 1) {
             return h(
                 "p.empty",
-                "There are none. This makes one: ",
+                "None yet. To create one: ",
                 h("code", this.hint.replaceAll("$P", location.origin)),
             );
         }
@@ -86,7 +86,7 @@ export class List {
                     h(
                         "button",
                         { disabled: this.cursors.length === 1, onclick: () => this.turn(null, redraw) },
-                        "Back",
+                        "Previous",
                     ),
                     `Page ${this.cursors.length}`,
                     h("button", { disabled: !next, onclick: () => this.turn(next, redraw) }, "Next"),

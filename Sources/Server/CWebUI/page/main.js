@@ -45,7 +45,7 @@ async function openView() {
     if (!isSame) main.replaceChildren();
     if (!isOpenTo(next)) {
         view = null;
-        return show(main, h("p.empty", `You may not see this: it needs the right to read "${next.kind}".`));
+        return show(main, h("p.empty", `Permission denied: you need read permission on "${next.kind}".`));
     }
     try {
         await next.open(main, rest);
@@ -109,19 +109,19 @@ function condition() {
     if (live.isAnswered) {
         const health = live.cluster?.health ?? "ok";
         const text = {
-            ok: "all is well",
-            degraded: "a node is missing or behind",
-            no_quorum: "no leader here",
+            ok: "healthy",
+            degraded: "a node is unreachable or lagging",
+            no_quorum: "this node has no leader",
         }[health];
         return h("span", { class: `condition ${health}`, role: "status" }, text);
     }
     const others = (live.cluster?.members ?? []).filter(({ url }) => url !== location.origin);
     return h(
         "span.condition.lost",
-        h("span", { role: "status" }, "This node does not answer; trying again. "),
-        `For ${span(Date.now() - live.since)}. `,
+        h("span", { role: "status" }, "This node is not responding; retrying. "),
+        `Unreachable for ${span(Date.now() - live.since)}. `,
         others.length > 0 && [
-            "Others: ",
+            "Other nodes: ",
             others.map(({ name, url }) => [h("a", { href: `${url}/ui/` }, name), " "]),
         ],
     );

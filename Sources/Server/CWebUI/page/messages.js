@@ -16,7 +16,7 @@ const participants = new List({
     hint: 'curl -X PUT "$P/participants/a?ttl=60s"',
     columns: [
         ["Participant", (participant) => participant.participant],
-        ["At node", (participant) => participant.home],
+        ["Home node", (participant) => participant.home],
         ["Since", (participant) => moment(participant.registered_at)],
     ],
 });
@@ -46,7 +46,7 @@ const part = (name, needs, title, load, body) => {
                 { "aria-labelledby": name, "data-key": name, id: `${name}-part` },
                 h("h2", { id: name }, title),
                 !session.sees(needs) &&
-                    h("p.empty", `You may not see this: it needs the right to read "${needs}".`),
+                    h("p.empty", `Permission denied: you need read permission on "${needs}".`),
                 problem && h("p.problem", { role: "alert" }, problem),
                 answer &&
                     !problem &&
@@ -67,7 +67,7 @@ let cut = null;
 const onTheWay = part(
     "on-the-way",
     "participants",
-    "On the way, and states",
+    "Global snapshot",
     async () => (cut ??= await ask("/state/snapshot", { method: "POST" })),
     (snapshot, again) => {
         const messages = Object.values(snapshot.channels).flat();
@@ -75,7 +75,7 @@ const onTheWay = part(
         return [
             h(
                 "p",
-                "All states and messages as they were at one moment. ",
+                "A consistent snapshot of all states and in-flight messages. ",
                 h(
                     "button",
                     {
@@ -84,9 +84,9 @@ const onTheWay = part(
                             return again();
                         },
                     },
-                    "Look again",
+                    "Refresh",
                 ),
-                !snapshot.complete && ` Not everybody answered: ${snapshot.missing.join(", ")}.`,
+                !snapshot.complete && ` No response from: ${snapshot.missing.join(", ")}.`,
             ),
             smallTable(
                 ["Message", "From", "To", "Body", ""],
@@ -96,16 +96,16 @@ const onTheWay = part(
                     message.from,
                     message.to,
                     String(textOf(message, "body")).slice(0, 300),
-                    message.in_inbox ? "waits to be read" : "on its way",
+                    message.in_inbox ? "in inbox" : "in flight",
                 ],
-                "No message is on its way.",
+                "No messages are in flight.",
             ),
             messages.length > shown && h("p.hint", `and ${count(messages.length - shown)} more`),
             smallTable(
-                ["Of", "At node", "State"],
+                ["Participant", "Home node", "State"],
                 states.slice(0, shown),
                 ([name, { home, state }]) => [name, home, h("code", JSON.stringify(state).slice(0, 500))],
-                "Nobody has a state.",
+                "No participant has a state.",
             ),
         ];
     },
@@ -118,7 +118,7 @@ const links = part(
     async () => (await look("/state")).links,
     (links) =>
         smallTable(
-            ["To", "State", "Round trip", "Sent", "Received", "Failed", "Waiting", "Datagrams lost"],
+            ["To", "State", "Round trip", "Sent", "Received", "Failed", "Queued", "Datagrams lost"],
             Object.entries(links),
             ([name, link]) => [
                 name,
@@ -130,7 +130,7 @@ const links = part(
                 count(link.queued),
                 `${link.datagrams?.loss_pct ?? 0} %`,
             ],
-            "This node is alone.",
+            "This node has no peers.",
         ),
 );
 
@@ -153,7 +153,7 @@ const events = part(
         events.length === 0
             ? h(
                   "p.empty",
-                  "There are none. This makes one: ",
+                  "None yet. To publish one: ",
                   h("code", `curl ${location.origin}/events/deploy -d v42`),
               )
             : smallTable(["Topic", "Body", "From", "Time"], events, (event) => [

@@ -7,7 +7,7 @@ import { moment, words } from "./words.js";
 export function stepList(steps, choose) {
     return h(
         "ol.steps",
-        { tabindex: 0, "aria-label": "Steps, the newest first" },
+        { tabindex: 0, "aria-label": "Transitions, newest first" },
         steps.toReversed().map((step) => {
             const time = moment(step.time, { exact: true });
             const change = step.from === step.to ? words(step.to) : `${words(step.from)} → ${words(step.to)}`;
@@ -17,7 +17,7 @@ export function stepList(steps, choose) {
                 choose
                     ? h(
                           "button.time",
-                          { onclick: () => choose(step.id), title: "Show the cluster as it was then" },
+                          { onclick: () => choose(step.id), title: "Show the cluster at this time" },
                           time,
                       )
                     : h("span.time", time),

@@ -26,7 +26,7 @@ export function strip(steps, here, others, { start, end, at, width, pick }) {
             role: "img",
             onclick: choose,
             "aria-label":
-                "Who led, and the state of each node, over time. The list below has the same as text.",
+                "The leader and each node's state over time. The list below shows the same as text.",
         },
         rows.map(({ name, spans }, row) => [
             s("text.lane", { x: 0, y: row * rowHeight + 15 }, name.slice(0, 8)),

@@ -19,9 +19,9 @@ const queues = new List({
     columns: [
         ["Queue", (queue) => queue.name],
         ["Ready", (queue) => count(queue.ready)],
-        ["Handed out", (queue) => count(queue.in_flight)],
+        ["In flight", (queue) => count(queue.in_flight)],
         ["Delayed", (queue) => count(queue.delayed)],
-        ["Given up", (queue) => count(queue.dead)],
+        ["Dead letters", (queue) => count(queue.dead)],
     ],
     async more({ name }) {
         const [queue, next] = await Promise.all([
@@ -31,11 +31,11 @@ const queues = new List({
         return () => [
             facts([
                 ["Order", queue.order],
-                ["Comes again after", span(queue.visibility_ms)],
+                ["Visibility timeout", span(queue.visibility_ms)],
                 ["Oldest", queue.oldest_age_ms === undefined ? null : span(queue.oldest_age_ms)],
             ]),
             smallTable(
-                ["Next", "Body", "Tried", "Since"],
+                ["Next", "Body", "Attempts", "Enqueued"],
                 next.items,
                 (message) => [
                     message.id,
@@ -61,8 +61,8 @@ const tasks = new List({
         ["Kind", (task) => task.kind],
         ["State", (task) => task.state],
         ["Worker", (task) => task.worker ?? ""],
-        ["Tried", (task) => `${task.attempts} of ${task.max_attempts}`],
-        ["Made", (task) => moment(task.created_at)],
+        ["Attempts", (task) => `${task.attempts} of ${task.max_attempts}`],
+        ["Created", (task) => moment(task.created_at)],
     ],
     filter(redraw) {
         return h(
@@ -89,9 +89,9 @@ const tasks = new List({
         return () =>
             facts([
                 ["Payload", json(task.payload)],
-                ["After", task.after?.join(", ")],
+                ["Depends on", task.after?.join(", ")],
                 ["Labels", task.labels?.join(", ")],
-                ["To be done by", task.deadline && moment(task.deadline)],
+                ["Deadline", task.deadline && moment(task.deadline)],
                 ["Progress", textOf(task, "progress")],
                 ["Result", textOf(task, "result")],
                 ["Cause", task.cause && words(task.cause)],
@@ -110,17 +110,17 @@ const jobs = new List({
         ["Job", (job) => job.id],
         ["State", (job) => job.state],
         ["Parts done", (job) => `${count(job.done)} of ${count(job.of)}`],
-        ["In work", (job) => count(job.claimed)],
+        ["In progress", (job) => count(job.claimed)],
         ["Combined by", (job) => job.combine],
-        ["Made", (job) => moment(job.created_at)],
+        ["Created", (job) => moment(job.created_at)],
     ],
     async more({ id }) {
         const job = await at("jobs", id);
         return () =>
             facts([
                 ["Result", json(job.result)],
-                ["So far", json(job.partial)],
-                ["Needed", `${count(job.quorum)} parts`],
+                ["Partial result", json(job.partial)],
+                ["Quorum", `${count(job.quorum)} parts`],
                 ["Reason", textOf(job, "reason")],
                 ["Finished", job.finished_at && moment(job.finished_at)],
             ]);
@@ -134,10 +134,10 @@ const schedules = new List({
     hint: `curl -X PUT $P/schedules/nightly --json '{"cron":"0 3 * * *","task":{"kind":"backup"}}'`,
     columns: [
         ["Schedule", (schedule) => schedule.schedule],
-        ["Times", (schedule) => schedule.cron],
-        ["Next", (schedule) => moment(schedule.next)],
-        ["Kind of task", (schedule) => schedule.task.kind],
-        ["Left out", (schedule) => count(schedule.skipped)],
+        ["Cron", (schedule) => schedule.cron],
+        ["Next run", (schedule) => moment(schedule.next)],
+        ["Task kind", (schedule) => schedule.task.kind],
+        ["Skipped", (schedule) => count(schedule.skipped)],
     ],
 });
 
@@ -150,13 +150,13 @@ const groups = new List({
         ["Group", (group) => group.name],
         ["Partitions", (group) => count(group.partitions)],
         ["Generation", (group) => group.generation],
-        ["State", (group) => (group.settled ? "settled" : `${count(group.moving)} partitions move`)],
+        ["State", (group) => (group.settled ? "settled" : `${count(group.moving)} partitions moving`)],
     ],
     async more({ name }) {
         const group = await at("groups", name);
         return () =>
             smallTable(
-                ["Member", "Owns", "Gives up", "Knows generation"],
+                ["Member", "Partitions", "Revoking", "Generation"],
                 group.members,
                 (member) => [
                     member.worker,
@@ -164,7 +164,7 @@ const groups = new List({
                     ranges(member.revoking),
                     member.generation,
                 ],
-                "Nobody has joined.",
+                "No members have joined.",
             );
     },
 });
