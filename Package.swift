@@ -209,7 +209,7 @@ let package = Package(
             "NodeRuntime",
             [
                 "NodeCore", "API", "Clocks", "Consensus", "FaultInjection", "Gossip", "HTTP", "HTTPServer",
-                "Links",
+                "Links", "Diagnostics", "PeerTransport",
                 "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
                 "Watches",
                 "Wire",

@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test func `a state that has shrunk may grow again, though no memory went back to the kernel`() {
-        var watch = RoomWatch(budget: MemoryBudget(limit: 256 << 20), folder: "")
+        var watch = RoomWatch(budget: MemoryBudget(limit: 256 << 20))
         (watch.used, watch.peakState) = (watch.budget.full, 180 << 20)
         #expect(watch.ownRoom(state: 180 << 20) == 0 && watch.ownRoom(state: 90 << 20) > 1 << 20)
         watch.used = watch.budget.critical
@@ -58,13 +58,13 @@ import Testing
     }
 
     @Test func `a node with much memory admits no burst that a smaller member can't hold`() {
-        let watch = RoomWatch(budget: MemoryBudget(limit: 8 << 30), folder: "")
+        let watch = RoomWatch(budget: MemoryBudget(limit: 8 << 30))
         #expect((1 << 20..<28 << 20).contains(watch.sharedRoom(state: 100 << 20, smallestLimit: 128 << 20)))
         #expect(watch.sharedRoom(state: 100 << 20, smallestLimit: 0) == .max)
     }
 
     @Test func `the reserve is that of the member with the least`() {
-        var watch = RoomWatch(budget: MemoryBudget(limit: 1 << 30), folder: "")
+        var watch = RoomWatch(budget: MemoryBudget(limit: 1 << 30))
         #expect(watch.memoryReserve > 200 << 20)
         watch.hear(Array("short=memory,n2,\(100 << 20),\(128 << 20)".utf8), from: NodeID(2), at: .zero)
         #expect((1 << 20..<8 << 20).contains(watch.memoryReserve))

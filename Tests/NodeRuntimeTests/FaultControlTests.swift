@@ -1,7 +1,6 @@
 import API
 import FaultInjection
 import HTTP
-import HTTPServer
 import Primitives
 import Testing
 
@@ -30,7 +29,7 @@ import Testing
             return
         }
         var change = FaultControl.Change(
-            connection: connection(1), plan: healing, action: .heal(id: nil),
+            handle: handle(1), plan: healing, action: .heal(id: nil),
             status: FaultStatus(items: [], total: FaultHits()))
         let (one, two) = (control.nextBatch(), control.nextBatch())
         #expect(one > FaultControl.firstBatch && two > one)

@@ -1,4 +1,3 @@
-import HTTPServer
 import Primitives
 import Store
 import Testing
@@ -6,7 +5,7 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct HoldsTests {
-    private func connection(_ slot: Int) -> ConnectionID { ConnectionID(slot: UInt32(slot), generation: 1) }
+    private func handle(_ slot: Int) -> RequestHandle { RequestHandle(slot: UInt32(slot), generation: 1) }
 
     private func hold(_ lease: String, renewAt: Int, safeUntil: Int) -> Hold {
         Hold(
@@ -18,29 +17,29 @@ import Testing
 
     @Test func `what is held is found by its connection, its lease and its time`() {
         var holds = Holds()
-        holds[connection(2)] = hold("a", renewAt: 30, safeUntil: 90)
-        holds[connection(1)] = hold("a", renewAt: 60, safeUntil: 20)
-        holds[connection(3)] = hold("b", renewAt: 10, safeUntil: 90)
-        #expect(holds.connections == [connection(1), connection(2), connection(3)])
-        #expect(holds.connections(holding: RowKey(.lease, "a")) == [connection(2), connection(1)])
-        #expect(holds.connections(holding: RowKey(.lease, "c")).isEmpty)
+        holds[handle(2)] = hold("a", renewAt: 30, safeUntil: 90)
+        holds[handle(1)] = hold("a", renewAt: 60, safeUntil: 20)
+        holds[handle(3)] = hold("b", renewAt: 10, safeUntil: 90)
+        #expect(holds.handles == [handle(1), handle(2), handle(3)])
+        #expect(holds.handles(holding: RowKey(.lease, "a")) == [handle(2), handle(1)])
+        #expect(holds.handles(holding: RowKey(.lease, "c")).isEmpty)
         #expect(holds.nextDue() == at(10))
         #expect(holds.takeDue(at: at(9)).isEmpty)
-        #expect(holds.takeDue(at: at(20)) == [connection(3), connection(1)])
-        holds[connection(3)] = nil
-        #expect(holds.connections(holding: RowKey(.lease, "b")).isEmpty && holds.count == 2)
-        holds[connection(2)]?.renewAt = at(70)
+        #expect(holds.takeDue(at: at(20)) == [handle(3), handle(1)])
+        holds[handle(3)] = nil
+        #expect(holds.handles(holding: RowKey(.lease, "b")).isEmpty && holds.count == 2)
+        holds[handle(2)]?.renewAt = at(70)
         #expect(holds.nextDue() == at(70))
-        holds[connection(2)] = nil
+        holds[handle(2)] = nil
         #expect(holds.nextDue() == .never)
     }
 
     @Test(arguments: 1...4) func `it agrees with a list`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        var (holds, list): (Holds, [ConnectionID: Hold]) = (Holds(), [:])
+        var (holds, list): (Holds, [RequestHandle: Hold]) = (Holds(), [:])
         var now = 0
         for _ in 0..<3_000 {
-            let id = connection(Int(random.next(below: 30)))
+            let id = handle(Int(random.next(below: 30)))
             let later = now + 1 + Int(random.next(below: 500))
             switch random.next(below: 6) {
             case 0...2:
@@ -68,7 +67,7 @@ import Testing
             #expect(holds.nextDue() == list.values.map(\.due).min() ?? .never)
             #expect(holds.count == list.count)
             for lease in 0..<4 {
-                let found = holds.connections(holding: RowKey(.lease, "l\(lease)"))
+                let found = holds.handles(holding: RowKey(.lease, "l\(lease)"))
                 #expect(Set(found) == Set(list.filter { $0.value.lease == "l\(lease)" }.keys))
             }
             #expect(holds.entryCount <= 4 * holds.count + 64)

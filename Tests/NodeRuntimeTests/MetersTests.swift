@@ -11,6 +11,8 @@ private func limits(_ say: (inout UseLimits) -> Void) -> UseLimits {
     return limits
 }
 
+private func connection(_ slot: UInt32) -> ConnectionID { ConnectionID(slot: slot, generation: 1) }
+
 /// One client's use of a node.
 private struct Use {
     var meters = Meters()

@@ -1,7 +1,6 @@
 import API
 import Clocks
 import HTTP
-import HTTPServer
 import Primitives
 import Replication
 import Store
@@ -184,7 +183,7 @@ import Testing
         let importing = { (slot: UInt32) -> PendingRequest in
             .importing(
                 PendingRequest.Importing(
-                    connection: connection(slot), plan: Self.emptyImport, deadline: .never,
+                    handle: handle(slot), plan: Self.emptyImport, deadline: .never,
                     requestID: RequestID(high: 0, low: 0)))
         }
         #expect(table.isEmpty)
@@ -194,7 +193,7 @@ import Testing
             Issue.record("nothing found")
             return
         }
-        #expect(found.connection == connection(2))
+        #expect(found.handle == handle(2))
         #expect(table.remove(tokens[1]) == nil)
         #expect(table.count == 2)
         #expect(!tokens.contains(table.insert(importing(4))))
@@ -339,7 +338,7 @@ import Testing
     @Test func `receipts for many messages go in pieces`() {
         let ids = (1...200).map { RequestID(high: 1, low: $0) }
         let receipt = Receipt(verdict: .full, inbox: "a", ids: ids)
-        let pieces = receipt.encoded(most: 1_000)
+        let pieces = receipt.encoded(maxBytes: 1_000)
         #expect(pieces.count == 4 && pieces.allSatisfy { $0.count <= 1_000 })
         let read = pieces.compactMap { Receipt($0[...]) }
         #expect(read.flatMap(\.ids) == ids)

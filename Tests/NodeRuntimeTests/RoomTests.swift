@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct RoomTests {
     private let own = NodeID(1)
-    private func watch() -> RoomWatch { RoomWatch(budget: MemoryBudget(limit: 1 << 30), folder: "") }
+    private func watch() -> RoomWatch { RoomWatch(budget: MemoryBudget(limit: 1 << 30)) }
     private func shortage(_ kind: Shortage.Kind, _ node: String) -> Shortage {
         Shortage(kind: kind, node: node, present: 90, bound: 100)
     }

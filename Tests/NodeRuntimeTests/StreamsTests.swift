@@ -1,5 +1,4 @@
 import API
-import HTTPServer
 import Primitives
 import Store
 import Testing
@@ -30,14 +29,14 @@ import WatchProtocol
     }
 
     private let streams = Streams()
-    private let one = connection(1), two = connection(2)
+    private let one = handle(1), two = handle(2)
 
     /// What a stream is told, and "|" with its farewell if it is over.
     private func step(
-        _ connection: ConnectionID, at now: Int = 0, canTake: Bool = true, isStopping: Bool = false
+        _ handle: RequestHandle, at now: Int = 0, canTake: Bool = true, isStopping: Bool = false
     ) -> String {
         let step = streams.step(
-            connection, canTake: canTake, isStopping: isStopping, at: .milliseconds(now))
+            handle, canTake: canTake, isStopping: isStopping, at: .milliseconds(now))
         guard let step else { return "" }
         return String(decoding: step.lines, as: UTF8.self)
             + (step.isOver ? "|" + String(decoding: step.farewell, as: UTF8.self) : "")
@@ -106,7 +105,7 @@ import WatchProtocol
             let topic = StreamTopic.events
             var streams: Streams?
             func next(most: Int) -> StreamPiece {
-                streams?.remove(connection(1))
+                streams?.remove(handle(1))
                 return StreamPiece()
             }
             func signOfLife() -> [UInt8] { [] }
@@ -121,10 +120,10 @@ import WatchProtocol
 
     @Test(arguments: 1...4) func `nobody is forgotten, whoever comes and goes`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
-        var sources: [ConnectionID: Source] = [:]
+        var sources: [RequestHandle: Source] = [:]
         var now = 0
         for number in 0..<2_000 {
-            let id = connection(UInt32(random.next(below: 12)))
+            let id = handle(UInt32(random.next(below: 12)))
             switch random.next(below: 4) {
             case 0 where sources[id] == nil:
                 let source = Source(.inbox("\(random.next(below: 3))"))

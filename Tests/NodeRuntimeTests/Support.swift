@@ -4,7 +4,6 @@ import API
 import Consensus
 import Glibc
 import HTTP
-import HTTPServer
 import NodeCore
 import Platform
 import Primitives
@@ -87,7 +86,7 @@ func reference(_ index: UInt64, term: UInt64 = 1) -> SnapshotReference {
         configuration: Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)]))
 }
 
-func connection(_ slot: UInt32) -> ConnectionID { ConnectionID(slot: slot, generation: 1) }
+func handle(_ slot: UInt32) -> RequestHandle { RequestHandle(slot: slot, generation: 1) }
 
 extension Instant {
     static func milliseconds(_ count: Int) -> Instant { .zero + .milliseconds(count) }

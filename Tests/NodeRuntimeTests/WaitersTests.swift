@@ -1,7 +1,6 @@
 import API
 import Consensus
 import HTTP
-import HTTPServer
 import Primitives
 import Store
 import Testing
@@ -9,7 +8,7 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct WaitersTests {
-    private var waiters = Waiters()
+    private let waiters = Waiters()
     private var store = Keyspace()
     private let api = NativeAPI(
         settings: NativeAPI.Settings(
@@ -44,13 +43,13 @@ import Testing
 
     private mutating func hold(_ slot: UInt32, _ cause: Waiter.Cause, until milliseconds: Int = 1_000) {
         waiters.insert(
-            Waiter(connection: connection(slot), cause: cause, deadline: .milliseconds(milliseconds)))
+            Waiter(handle: handle(slot), cause: cause, deadline: .milliseconds(milliseconds)))
     }
 
     /// The connections that are looked at, in order, those whose time is over as negative numbers.
     private mutating func due(at milliseconds: Int = 0) -> [Int] {
         waiters.due(in: store, at: .milliseconds(milliseconds)).map { waiter, isOver in
-            isOver ? -Int(waiter.connection.slot) : Int(waiter.connection.slot)
+            isOver ? -Int(waiter.handle.slot) : Int(waiter.handle.slot)
         }
     }
 
@@ -184,9 +183,9 @@ import Testing
         hold(2, .change(try read("/kv/a?wait=1s&after=1")))
         hold(3, .message(try local("/inbox/n1?wait=1s")))
         hold(4, .change(try read("/kv?wait=1s&after=1")))
-        for slot in [1, 3, 4, 9] as [UInt32] { waiters.remove(connection(slot)) }
+        for slot in [1, 3, 4, 9] as [UInt32] { waiters.remove(handle(slot)) }
         // The slot's next connection is another one.
-        waiters.remove(ConnectionID(slot: 2, generation: 2))
+        waiters.remove(RequestHandle(slot: 2, generation: 2))
         #expect(waiters.count == 1)
         write("a")
         waiters.wake(.inbox("n1"))
@@ -209,7 +208,7 @@ import Testing
         #expect(!waiters.isFull)
         hold(UInt32(Waiters.limit), .change(plan))
         #expect(waiters.isFull)
-        waiters.remove(connection(77))
+        waiters.remove(handle(77))
         #expect(!waiters.isFull)
     }
 
@@ -226,7 +225,7 @@ import Testing
         let plan = try writePlan("/locks/a/acquire?wait=5s")
         waiters.insert(
             Waiter(
-                connection: connection(slot),
+                handle: handle(slot),
                 cause: .end(of: request(number), plan, isRepeat: isRepeat), deadline: .never))
     }
 
@@ -239,7 +238,7 @@ import Testing
         write("any")
         #expect(due(at: 1_000_000) == [])
         #expect(waiters.requests == [request(1), request(2)])
-        #expect(waiters.take(endOf: request(2)).map(\.connection) == [connection(1), connection(3)])
+        #expect(waiters.take(endOf: request(2)).map(\.handle) == [handle(1), handle(3)])
         #expect(waiters.take(endOf: request(2)).isEmpty)
         #expect(waiters.count == 1)
         waiters.endAll()
@@ -249,9 +248,9 @@ import Testing
     @Test mutating func `who is gone waits for no request, and the others still do`() throws {
         try wait(1, for: 2)
         try wait(3, for: 2, isRepeat: true)
-        waiters.remove(connection(1))
+        waiters.remove(handle(1))
         #expect(waiters.requests == [request(2)])
-        #expect(waiters.take(endOf: request(2)).map(\.connection) == [connection(3)])
+        #expect(waiters.take(endOf: request(2)).map(\.handle) == [handle(3)])
         #expect(waiters.isEmpty && waiters.requests.isEmpty)
     }
 
@@ -263,7 +262,7 @@ import Testing
         let plan = try writePlan("/queues/jobs/receive?wait=5s")
         waiters.insert(
             Waiter(
-                connection: connection(slot), cause: .turn(at: row, plan), deadline: .milliseconds(end)))
+                handle: handle(slot), cause: .turn(at: row, plan), deadline: .milliseconds(end)))
         return try #require(plan.repeats)
     }
 
@@ -271,11 +270,11 @@ import Testing
         let mails = RowKey(.queue, "mails")
         for slot: UInt32 in 1...4 { _ = try wait(slot, at: slot == 2 ? mails : jobs) }
         #expect(waiters.rows == [jobs, mails])
-        waiters.remove(connection(1))
-        #expect(waiters.takeOldest(at: jobs)?.connection == connection(3))
-        #expect(waiters.takeOldest(at: jobs)?.connection == connection(4))
+        waiters.remove(handle(1))
+        #expect(waiters.takeOldest(at: jobs)?.handle == handle(3))
+        #expect(waiters.takeOldest(at: jobs)?.handle == handle(4))
         #expect(waiters.takeOldest(at: jobs) == nil)
-        #expect(waiters.takeOldest(at: mails)?.connection == connection(2))
+        #expect(waiters.takeOldest(at: mails)?.handle == handle(2))
         #expect(waiters.isEmpty && waiters.rows.isEmpty)
     }
 
@@ -283,23 +282,23 @@ import Testing
         let plan = try writePlan("/tasks/claim?worker=w&kinds=b,a,b&wait=5s")
         hold(1, .turn(at: try #require(plan.repeats).row, plan))
         #expect(waiters.rows == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b")])
-        #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"))?.connection == connection(1))
+        #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"))?.handle == handle(1))
         #expect(waiters.rows.isEmpty)
     }
 
     @Test mutating func `who is tried again waits for no longer than at first`() throws {
         let wish = try wait(1, at: jobs)
         _ = waiters.takeOldest(at: jobs)
-        #expect(waiters.waitEnd(of: connection(1), wish, since: .milliseconds(40)) == .milliseconds(50))
-        #expect(waiters.waitEnd(of: connection(1), wish, since: .milliseconds(40)) == .milliseconds(5_040))
+        #expect(waiters.waitEnd(of: handle(1), wish, since: .milliseconds(40)) == .milliseconds(50))
+        #expect(waiters.waitEnd(of: handle(1), wish, since: .milliseconds(40)) == .milliseconds(5_040))
     }
 
     @Test mutating func `a try that was refused leaves nothing to the connection's next request`() throws {
         let wish = try wait(1, at: jobs)
         _ = waiters.takeOldest(at: jobs)
-        #expect(waiters.finishTry(connection(1)) == true)
-        #expect(waiters.finishTry(connection(1)) == false)
-        #expect(waiters.waitEnd(of: connection(1), wish, since: .milliseconds(40)) == .milliseconds(5_040))
+        #expect(waiters.finishTry(handle(1)) == true)
+        #expect(waiters.finishTry(handle(1)) == false)
+        #expect(waiters.waitEnd(of: handle(1), wish, since: .milliseconds(40)) == .milliseconds(5_040))
     }
 
     @Test mutating func `a turn that was put off comes at its time, if anybody waits`() throws {
@@ -327,7 +326,7 @@ import Testing
             let taken = waiters.takeOldest(at: jobs)
             let (oldest, plan) = try #require(taken)
             let end = waiters.waitEnd(of: oldest, try #require(plan.repeats), since: .zero)
-            waiters.insert(Waiter(connection: oldest, cause: .turn(at: jobs, plan), deadline: end))
+            waiters.insert(Waiter(handle: oldest, cause: .turn(at: jobs, plan), deadline: end))
         }
         #expect(due(at: 49) == [])
         #expect(due(at: 55) == [-2])

@@ -1,7 +1,6 @@
 // Who has a request under way on which connection, while rights count.
 import API
 import Cryptography
-import HTTPServer
 import Primitives
 import Store
 
@@ -44,39 +43,39 @@ final class Callers {
     /// Whether the node's copy of users and permissions can be relied on.
     var readiness = AuthReadiness()
 
-    subscript(connection: ConnectionID) -> Caller? {
-        get { has(connection) ? bySlot[Int(connection.slot)]?.caller : nil }
+    subscript(handle: RequestHandle) -> Caller? {
+        get { has(handle) ? bySlot[Int(handle.slot)]?.caller : nil }
         set {
             // The slot of a connection that is gone may be another one's by now.
-            guard newValue != nil || has(connection) else { return }
-            while bySlot.count <= connection.slot { bySlot.append(nil) }
-            bySlot[Int(connection.slot)] = newValue.map { (connection.generation, $0) }
+            guard newValue != nil || has(handle) else { return }
+            while bySlot.count <= handle.slot { bySlot.append(nil) }
+            bySlot[Int(handle.slot)] = newValue.map { (handle.generation, $0) }
         }
     }
 
     /// Who has a request under way on a connection.
-    func known(on connection: ConnectionID) -> KnownPrincipal? {
-        has(connection) ? bySlot[Int(connection.slot)]?.caller.known : nil
+    func known(on handle: RequestHandle) -> KnownPrincipal? {
+        has(handle) ? bySlot[Int(handle.slot)]?.caller.known : nil
     }
 
-    private func has(_ connection: ConnectionID) -> Bool {
-        connection.slot < bySlot.count && bySlot[Int(connection.slot)]?.generation == connection.generation
+    private func has(_ handle: RequestHandle) -> Bool {
+        handle.slot < bySlot.count && bySlot[Int(handle.slot)]?.generation == handle.generation
     }
 
     /// Somebody was recognised by a token in this `Authorization`.
-    func remember(_ field: ArraySlice<UInt8>, of known: KnownPrincipal, on connection: ConnectionID) {
+    func remember(_ field: ArraySlice<UInt8>, of known: KnownPrincipal, on handle: RequestHandle) {
         let isShared = shared[known.who].map {
             $0.known.version == known.version && Secret.isSame(field, $0.field.bytes)
         }
         if isShared != true { shared[known.who] = GoodToken(field, known) }
-        while tokens.count <= connection.slot { tokens.append(nil) }
-        tokens[Int(connection.slot)] = shared[known.who]
+        while tokens.count <= handle.slot { tokens.append(nil) }
+        tokens[Int(handle.slot)] = shared[known.who]
     }
 
     /// Who it was that sent the same `Authorization` last. A proxy sends those of many over one connection,
     /// so how long this takes must tell nothing of the one before.
-    func sender(of field: ArraySlice<UInt8>, on connection: ConnectionID) -> KnownPrincipal? {
-        guard connection.slot < tokens.count, let last = tokens[Int(connection.slot)] else { return nil }
+    func sender(of field: ArraySlice<UInt8>, on handle: RequestHandle) -> KnownPrincipal? {
+        guard handle.slot < tokens.count, let last = tokens[Int(handle.slot)] else { return nil }
         return Secret.isSame(field, last.field.bytes) ? last.known : nil
     }
 }

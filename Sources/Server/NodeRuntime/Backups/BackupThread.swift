@@ -1,7 +1,6 @@
 // The thread that reads backups for clients: a disk that gives back an old file slowly holds up nobody else.
 import API
 import Consensus
-import HTTPServer
 import NodeCore
 import Platform
 import Primitives
@@ -11,12 +10,12 @@ import WAL
 /// What the node loop asks of the thread.
 enum BackupCommand: Sendable {
     /// Tell which backups there are.
-    case list(ConnectionID)
+    case list(RequestHandle)
     /// Read a backup through to see that it is sound, and keep it open.
-    case open(ConnectionID, LogPosition)
+    case open(RequestHandle, LogPosition)
     /// Read a piece.
-    case read(ConnectionID, Range<Int>)
-    case close(ConnectionID)
+    case read(RequestHandle, Range<Int>)
+    case close(RequestHandle)
     /// Copy one to where the node keeps backups.
     case keep(BackupJob)
     case stop
@@ -33,7 +32,7 @@ struct BackupReport: Sendable {
         case damaged(LogPosition, String)
     }
 
-    let connection: ConnectionID
+    let handle: RequestHandle
     let content: Content
 }
 
@@ -48,7 +47,7 @@ struct BackupLoop: ~Copyable {
     private let store: CheckpointStore<PosixDisk>
     private let inbox: Mailbox<BackupCommand>
     private let reports: Mailbox<NodeInput>
-    private var open: [ConnectionID: OpenBackup] = [:]
+    private var open: [RequestHandle: OpenBackup] = [:]
     /// The last one that was read through, and until when that counts: whoever fetches it in parts need not
     /// wait for that each time.
     private var checked: (note: BackupNote, until: Instant)?
@@ -71,12 +70,12 @@ struct BackupLoop: ~Copyable {
 
     private mutating func take(_ command: BackupCommand) -> Bool {
         switch command {
-        case .list(let connection): tell(connection, .listed(list()))
-        case .open(let connection, let position): tell(connection, open(position, for: connection))
-        case .read(let connection, let bytes):
-            let piece = try? open[connection]?.file.read(at: bytes.lowerBound, count: bytes.count)
-            tell(connection, piece?.count == bytes.count ? .piece(piece ?? []) : .absent)
-        case .close(let connection): open[connection] = nil
+        case .list(let handle): tell(handle, .listed(list()))
+        case .open(let handle, let position): tell(handle, open(position, for: handle))
+        case .read(let handle, let bytes):
+            let piece = try? open[handle]?.file.read(at: bytes.lowerBound, count: bytes.count)
+            tell(handle, piece?.count == bytes.count ? .piece(piece ?? []) : .absent)
+        case .close(let handle): open[handle] = nil
         case .keep(let job):
             do {
                 let copy = BackupCopy(source: try store.read(job.position), job: job, reports: reports)
@@ -87,8 +86,8 @@ struct BackupLoop: ~Copyable {
         return true
     }
 
-    private func tell(_ connection: ConnectionID, _ content: BackupReport.Content) {
-        reports.deliver(.backup(BackupReport(connection: connection, content: content)))
+    private func tell(_ handle: RequestHandle, _ content: BackupReport.Content) {
+        reports.deliver(.backup(BackupReport(handle: handle, content: content)))
     }
 
     private func list() -> [BackupNote] {
@@ -100,12 +99,12 @@ struct BackupLoop: ~Copyable {
     }
 
     private mutating func open(
-        _ position: LogPosition, for connection: ConnectionID
+        _ position: LogPosition, for handle: RequestHandle
     ) -> BackupReport.Content {
         guard let file = try? store.read(position) else { return .absent }
         let id = BackupID(index: position.index, term: position.term)
         if let checked, checked.note.id == id, Clock.now() < checked.until {
-            open[connection] = OpenBackup(file)
+            open[handle] = OpenBackup(file)
             return .opened(checked.note)
         }
         do {
@@ -119,7 +118,7 @@ struct BackupLoop: ~Copyable {
             }
             try inspector.finish()
             let note = try Self.note(of: file, checksum: checksum)
-            open[connection] = OpenBackup(file)
+            open[handle] = OpenBackup(file)
             checked = (note, Clock.now() + .seconds(60))
             return .opened(note)
         } catch {

@@ -2,7 +2,6 @@
 import API
 import Diagnostics
 import Gossip
-import HTTPServer
 import Platform
 import Primitives
 import Store
@@ -25,12 +24,6 @@ final class Doctor {
 
     /// How the peers' names are found, where that is slow or in vain.
     var names: [NodeID: NameFigures] = [:]
-    /// The others are being asked.
-    var consultation: Consultation?
-    /// How many questions to others how they are there were.
-    var lastQuestion: UInt64 = 0
-    /// The last caller of another history that is no member.
-    var foreignCaller: (url: String, calledAt: Instant)?
     /// What this node has found out, which is good for a moment.
     var diagnosis: (found: Diagnosis, until: Instant)?
 
@@ -189,7 +182,7 @@ struct Consultation {
     /// For so long nobody is waited for: who asks is to be answered within two seconds.
     static let patience = Instant.Span.milliseconds(1_300)
 
-    var askers: [(connection: ConnectionID, traits: RequestTraits)] = []
+    var askers: [(handle: RequestHandle, traits: RequestTraits)] = []
     /// Who has not answered yet, by the numbers of the questions.
     var open: [UInt64: NodeID] = [:]
     var answers: [NodeID: (answer: MemberFigures.Answer, report: Report?)] = [:]

@@ -117,14 +117,27 @@ private struct Listening: ~Copyable {
 }
 
 /// Starts the search that runs beside a cofounder while it holds nothing.
-private func watchForCluster(_ discovery: Discovery, beside loop: NodeLoop) throws(SystemError)
+private func watchForCluster(
+    _ discovery: Discovery, _ handler: DiscoveryHandler, _ mailbox: Mailbox<NodeInput>
+) throws(SystemError)
     -> OwnedThread?
 {
-    guard discovery.planner.isCofounder, loop.isBlank else { return nil }
-    let (stop, mailbox) = (try Mailbox<Void>(capacity: 1), loop.mailbox)
-    loop.discoveryWatch = DiscoveryWatch(discovery: discovery, stop: stop)
+    guard discovery.planner.isCofounder, handler.isBlank else { return nil }
+    let stop = try Mailbox<Void>(capacity: 1)
+    handler.begin(DiscoveryWatch(discovery: discovery, stop: stop))
     return try startThread(named: "discovery", owning: discovery) {
         $0.watch(until: stop) { _ = mailbox.post(.clusterFound) }
+    }
+}
+
+private func makeMachineToken(_ configuration: NodeConfiguration, _ report: (NodeNews) -> Void)
+    -> MachineToken?
+{
+    do throws(SystemError) {
+        return try MachineToken(in: configuration.dataDirectory)
+    } catch {
+        report(.warning("parley recover --administrator won't work before the next start: \(error)"))
+        return nil
     }
 }
 
@@ -178,12 +191,12 @@ private func findAddresses(
 /// The headers of every request to a peer.
 func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster, _ keyring: PeerKeyring) -> [String] {
     var headers = [
-        "\(NodeLoop.levelHeader): \(configuration.highestLevel)",
-        "\(NodeLoop.versionHeader): \(parleyVersion)",
+        "\(PeerHeader.level): \(configuration.highestLevel)",
+        "\(PeerHeader.version): \(parleyVersion)",
         "\(CacheBudgetPlanner.header): \(configuration.memory.limit)",
-        "\(NodeLoop.placeHeader): \(roster.ownMember.url)",
+        "\(PeerHeader.peerURL): \(roster.ownMember.url)",
     ]
-    if let url = roster.ownMember.advertised { headers.append("\(NodeLoop.advertisement): \(url)") }
+    if let url = roster.ownMember.advertised { headers.append("\(PeerHeader.advertisedURL): \(url)") }
     return headers + keyring.headers.map { "\($0.name): \($0.value)" }
 }
 
@@ -225,34 +238,38 @@ private func run(
     ) { $0.run() }
     let addresses = try findAddresses(of: roster.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
-    let loop = NodeLoop(
-        configuration: configuration, roster: roster, gate: gate, poller: listening.poller,
-        signals: listening.signals, server: listening.server, socket: listening.socket, mailbox: mailbox,
-        disk: disk, checkpoints: checkpoints,
-        longReads: longReads, passwords: passwords, backups: backups, peers: peers, addresses: addresses,
-        auditFile: auditFile, replica: consume replica, entitlement: entitlement, level: folder.level,
-        seed: seed, report: report)
-    (loop.secrets, loop.secretFiles) = (secrets, secretFiles)
-    loop.inbound = listening.inbound
-    let discoveryThread = try watchForCluster(discovery, beside: loop)
-    loop.backupClock?.writer = BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0)
-    do throws(SystemError) {
-        loop.machineToken = try MachineToken(in: configuration.dataDirectory)
-    } catch {
-        report(.warning("parley recover --administrator won't work before the next start: \(error)"))
-    }
+    let environment = NodeEnvironment(
+        configuration: configuration, roster: roster, now: Clock.now(), wall: Clock.wallTime(), report: report
+    )
+    let processID = UInt64(clamping: Clock.wallMicroseconds())
+    let process = ProcessResources(
+        gate: gate,
+        http: HTTPTransport(environment: environment, server: listening.server, inbound: listening.inbound),
+        datagrams: Datagrams(socket: listening.socket, environment: environment, processID: processID),
+        peerChannel: peers, resolver: addresses,
+        faultControl: configuration.enablesFaults ? FaultControl() : nil, mailbox: mailbox, diskQueue: disk,
+        checkpointQueue: checkpoints, longReadQueue: longReads, passwordQueue: passwords,
+        backupQueue: backups, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
+        machineToken: makeMachineToken(configuration, report), persistedLevel: folder.level,
+        backupWriter: BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0),
+        processID: processID)
+    let core = ReplicaCore(
+        environment: environment, replica: consume replica, eligibility: entitlement, seed: seed)
+    let loop = NodeLoop(core: core, process: process, poller: listening.poller, signals: listening.signals)
+    let (api, search) = (loop.components.services.responder.nativeAPI, loop.components.cluster.discovery)
+    let discoveryThread = try watchForCluster(discovery, search, mailbox)
     let diskThread = try startThread(
         named: "disk",
         owning: DiskLoop(
-            log: restored.log, inbox: disk, reports: mailbox, slowness: loop.faults?.slowness)
+            log: restored.log, inbox: disk, reports: mailbox, slowness: process.faultControl?.slowness)
     ) { $0.run() }
     let readThread = try startThread(
-        named: "long reads", owning: ReadLoop(api: loop.api, inbox: longReads, reports: mailbox)
+        named: "long reads", owning: ReadLoop(api: api, inbox: longReads, reports: mailbox)
     ) { $0.run() }
     let passwordThread = try startThread(
         named: "passwords",
         owning: PasswordLoop(
-            inbox: passwords, reports: mailbox, maxMemory: loop.api.settings.limits.passwordHashBytes)
+            inbox: passwords, reports: mailbox, maxMemory: api.settings.limits.passwordHashBytes)
     ) { $0.run() }
     let backupThread = try startThread(
         named: "backups", owning: BackupLoop(store: store, inbox: backups, reports: mailbox)
@@ -265,7 +282,7 @@ private func run(
     } catch {
         failure = error
     }
-    _ = loop.discoveryWatch?.stop.post(())
+    search.stopSearch()
     secretFiles.stop()
     peers.stop()
     addresses.stop()
@@ -284,5 +301,5 @@ private func run(
     auditFile?.stop()
     _ = folder.path  // The folder stays locked until here.
     if let failure { throw failure }
-    return loop.discoveryWatch?.hasFoundCluster == true && loop.drain == nil ? nil : .stopped
+    return search.hasFoundCluster && !environment.isStopping ? nil : .stopped
 }

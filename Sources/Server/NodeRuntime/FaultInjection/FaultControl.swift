@@ -1,7 +1,6 @@
 // What a node needs to keep in mind about faults.
 import API
 import FaultInjection
-import HTTPServer
 import Primitives
 import Telemetry
 import Wire
@@ -18,7 +17,7 @@ final class FaultControl {
 
     /// A change that other nodes are being told of, and that its client waits for.
     struct Change {
-        var connection: ConnectionID
+        var handle: RequestHandle
         var plan: FaultPlan
         var action: FaultOrder.Action
         var status: FaultStatus

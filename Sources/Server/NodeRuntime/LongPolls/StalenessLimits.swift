@@ -1,4 +1,3 @@
-import HTTPServer
 import Primitives
 
 /// Decides how long a node without contact to a leader keeps its waiting clients.
@@ -17,11 +16,11 @@ struct StalenessLimits {
     init(electionTimeout: Instant.Span) { (minimum, maximum) = (electionTimeout * 4, electionTimeout * 10) }
 
     /// Records the `max_lag` of a stream that begins.
-    mutating func set(maxLag: Instant.Span?, on connection: ConnectionID) {
-        maxLags[connection.slot] = maxLag
+    mutating func set(maxLag: Instant.Span?, on handle: RequestHandle) {
+        maxLags[handle.slot] = maxLag
     }
 
-    func maxLag(on connection: ConnectionID) -> Instant.Span? { maxLags[connection.slot] }
+    func maxLag(on handle: RequestHandle) -> Instant.Span? { maxLags[handle.slot] }
 
     /// Whether a client with this `max_lag` has to go to another node.
     func isExceeded(by lag: Instant.Span, maxLag: Instant.Span?) -> Bool {

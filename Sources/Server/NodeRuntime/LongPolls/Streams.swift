@@ -1,6 +1,5 @@
 // Streams that are told what is new: events, steps of algorithms, messages in an inbox, how a lock stands.
 // One table looks after all: who does not read, who has had enough, who must hear that the node lives.
-import HTTPServer
 import Primitives
 import Store
 import WatchProtocol
@@ -89,10 +88,10 @@ final class Streams {
         var farewell: [UInt8] = []
     }
 
-    private var streams: [ConnectionID: Stream] = [:]
-    private var byTopic: [StreamTopic: Set<ConnectionID>] = [:]
+    private var streams: [RequestHandle: Stream] = [:]
+    private var byTopic: [StreamTopic: Set<RequestHandle>] = [:]
     private var stirred: Set<StreamTopic> = []
-    private var agenda = Agenda<ConnectionID>()
+    private var agenda = Agenda<RequestHandle>()
     /// How often a stream had no room, by what it is about.
     private(set) var passedOver: [StreamTopic.Kind: UInt64] = [:]
 
@@ -110,34 +109,34 @@ final class Streams {
     }
 
     /// The streams of these kinds.
-    func all(of kinds: [StreamTopic.Kind]) -> [(connection: ConnectionID, format: WatchFormat)] {
+    func all(of kinds: [StreamTopic.Kind]) -> [(handle: RequestHandle, format: WatchFormat)] {
         streams.compactMap { kinds.contains($1.source.topic.kind) ? ($0, $1.format) : nil }
     }
 
     /// Whether there is a stream on this connection.
-    func has(_ connection: ConnectionID) -> Bool { streams[connection] != nil }
+    func has(_ handle: RequestHandle) -> Bool { streams[handle] != nil }
 
     /// The format of the stream on this connection, if there is one.
-    func format(of connection: ConnectionID) -> WatchFormat? { streams[connection]?.format }
+    func format(of handle: RequestHandle) -> WatchFormat? { streams[handle]?.format }
 
     /// Begins a stream, which is told what there is as soon as it is looked at.
     func add(
-        _ connection: ConnectionID, _ source: any StreamSource, format: WatchFormat = .lines,
+        _ handle: RequestHandle, _ source: any StreamSource, format: WatchFormat = .lines,
         most: Int? = nil, wait: Instant.Span? = nil, at now: Instant
     ) {
-        streams[connection] = Stream(
+        streams[handle] = Stream(
             source: source, format: format, left: most ?? .max, until: wait.map { now + $0 } ?? .never,
             told: now, due: now)
-        byTopic[source.topic, default: []].insert(connection)
-        agenda.insert(connection, at: now)
+        byTopic[source.topic, default: []].insert(handle)
+        agenda.insert(handle, at: now)
     }
 
     /// The stream has ended, or its connection broke.
-    func remove(_ connection: ConnectionID) {
-        guard !streams.isEmpty, let topic = streams.removeValue(forKey: connection)?.source.topic else {
+    func remove(_ handle: RequestHandle) {
+        guard !streams.isEmpty, let topic = streams.removeValue(forKey: handle)?.source.topic else {
             return
         }
-        byTopic[topic]?.remove(connection)
+        byTopic[topic]?.remove(handle)
         if byTopic[topic]?.isEmpty == true { byTopic[topic] = nil }
         if streams.isEmpty { agenda = Agenda() }
     }
@@ -151,8 +150,8 @@ final class Streams {
     func stirAll() { stirred.formUnion(byTopic.keys) }
 
     /// The streams to be looked at now.
-    func takeDue(at now: Instant) -> Set<ConnectionID> {
-        var due: Set<ConnectionID> = []
+    func takeDue(at now: Instant) -> Set<RequestHandle> {
+        var due: Set<RequestHandle> = []
         for topic in stirred { due.formUnion(byTopic[topic] ?? []) }
         stirred.removeAll(keepingCapacity: true)
         while let first = agenda.first, first.at <= now || streams[first.id]?.due != first.at {
@@ -163,15 +162,15 @@ final class Streams {
     }
 
     /// What a stream is to be told now; nil if there is nothing, or it does not take it.
-    func step(_ connection: ConnectionID, canTake: Bool, isStopping: Bool, at now: Instant) -> Step? {
+    func step(_ handle: RequestHandle, canTake: Bool, isStopping: Bool, at now: Instant) -> Step? {
         guard canTake || isStopping else {
-            if let kind = streams[connection]?.source.topic.kind { passedOver[kind, default: 0] += 1 }
-            schedule(connection, at: now + Self.pause)
+            if let kind = streams[handle]?.source.topic.kind { passedOver[kind, default: 0] += 1 }
+            schedule(handle, at: now + Self.pause)
             return nil
         }
-        let piece = streams[connection].map { $0.source.next(most: $0.left) }
+        let piece = streams[handle].map { $0.source.next(most: $0.left) }
         // The source may have found the client gone.
-        guard var stream = streams[connection], let piece else { return nil }
+        guard var stream = streams[handle], let piece else { return nil }
         stream.left -= piece.count
         var step = Step(source: stream.source, lines: piece.lines, isOver: piece.isLast || stream.left <= 0)
         // What was there when its time was over is told first.
@@ -181,24 +180,24 @@ final class Streams {
             step.farewell = stream.source.farewell(isStopping: isStopping)
         }
         guard !step.isOver else {
-            remove(connection)
+            remove(handle)
             return step
         }
         if step.lines.isEmpty, stream.told + Self.silence <= now { step.lines = stream.source.signOfLife() }
         if !step.lines.isEmpty { stream.told = now }
-        streams[connection] = stream
+        streams[handle] = stream
         schedule(
-            connection,
+            handle,
             at: piece.isBehind ? now + .milliseconds(1) : min(stream.until, stream.told + Self.silence))
         return step.lines.isEmpty ? nil : step
     }
 
-    private func schedule(_ connection: ConnectionID, at instant: Instant) {
-        guard let due = streams[connection]?.due, due != instant else { return }
-        streams[connection]?.due = instant
-        agenda.insert(connection, at: instant)
+    private func schedule(_ handle: RequestHandle, at instant: Instant) {
+        guard let due = streams[handle]?.due, due != instant else { return }
+        streams[handle]?.due = instant
+        agenda.insert(handle, at: instant)
         guard agenda.count > 2 * streams.count + 64 else { return }
         agenda = Agenda()
-        for (connection, stream) in streams { agenda.insert(connection, at: stream.due) }
+        for (handle, stream) in streams { agenda.insert(handle, at: stream.due) }
     }
 }

@@ -1,7 +1,6 @@
 // Requests whose answers are held back until something happens: a key changes, a message comes, another node
 // leads, a lock is free. Each ends at its deadline at the latest.
 import API
-import HTTPServer
 import Links
 import Primitives
 import Store
@@ -34,13 +33,13 @@ struct Waiter {
         case turn(at: RowKey, WritePlan)
     }
 
-    var connection: ConnectionID
+    var handle: RequestHandle
     var cause: Cause
     var deadline: Instant
 }
 
 /// All held answers, found by what they wait for. For each thing they stand in the order of coming.
-struct Waiters {
+final class Waiters {
     /// How many answers may be held; more are refused.
     static let limit = 20_000
 
@@ -62,7 +61,7 @@ struct Waiters {
     }
 
     private var byID: [UInt64: Waiter] = [:]
-    private var byConnection: [ConnectionID: UInt64] = [:]
+    private var byHandle: [RequestHandle: UInt64] = [:]
     private var bySign: [Sign: [UInt64]] = [:]
     /// The ranges among the keys of `bySign`.
     private var ranges = IntervalTree()
@@ -78,7 +77,7 @@ struct Waiters {
     private var settledTerm = Term.zero
     private var endsAll = false
     /// Until when those wait that are being tried just now.
-    private var trying: [ConnectionID: Instant] = [:]
+    private var trying: [RequestHandle: Instant] = [:]
     /// Rows of which somebody could not be tried, and when the next one is.
     private var postponed: [RowKey: Instant] = [:]
 
@@ -94,10 +93,10 @@ struct Waiters {
     /// All waiters, oldest first.
     var all: [Waiter] { byID.keys.sorted().compactMap { byID[$0] } }
 
-    mutating func insert(_ waiter: Waiter) {
+    func insert(_ waiter: Waiter) {
         lastID += 1
         byID[lastID] = waiter
-        byConnection[waiter.connection] = lastID
+        byHandle[waiter.handle] = lastID
         for sign in Self.signs(of: waiter.cause) {
             if case .range(let range) = sign, bySign[sign] == nil { ranges.insert(range) }
             bySign[sign, default: []].append(lastID)
@@ -114,21 +113,21 @@ struct Waiters {
         }
     }
 
-    @discardableResult mutating func remove(_ connection: ConnectionID) -> Waiter? {
-        byConnection[connection].flatMap { take($0) }
+    @discardableResult func remove(_ handle: RequestHandle) -> Waiter? {
+        byHandle[handle].flatMap { take($0) }
     }
 
     /// Whether any request waits for this event.
     func has(_ sign: Sign) -> Bool { bySign[sign] != nil }
 
     /// Lets the requests that wait for this event be checked at the end of the turn.
-    mutating func wake(_ sign: Sign) {
+    func wake(_ sign: Sign) {
         guard !byID.isEmpty, let ids = removeList(sign) else { return }
         woken += ids
     }
 
     /// Wakes every long poll, because changes were missed.
-    mutating func wakeAll() {
+    func wakeAll() {
         for sign in Array(bySign.keys) {
             switch sign {
             case .end, .row: break
@@ -159,15 +158,15 @@ struct Waiters {
         }
     }
 
-    @discardableResult private mutating func removeList(_ sign: Sign) -> [UInt64]? {
+    @discardableResult private func removeList(_ sign: Sign) -> [UInt64]? {
         guard let ids = bySign.removeValue(forKey: sign) else { return nil }
         if case .range(let range) = sign { ranges.remove(range) }
         return ids
     }
 
-    private mutating func take(_ id: UInt64) -> Waiter? {
+    private func take(_ id: UInt64) -> Waiter? {
         guard let waiter = byID.removeValue(forKey: id) else { return nil }
-        byConnection[waiter.connection] = nil
+        byHandle[waiter.handle] = nil
         for sign in Self.signs(of: waiter.cause) {
             guard let place = bySign[sign].flatMap({ Self.place(of: id, in: $0) }) else { continue }
             bySign[sign]?.remove(at: place)
@@ -187,14 +186,14 @@ struct Waiters {
     }
 
     /// Every waiter is to be answered as if its time were over: the node stops.
-    mutating func endAll() { endsAll = true }
+    func endAll() { endsAll = true }
 
     /// The waiters to be looked at in this turn, each with whether its time is over. They are taken out; who
     /// still has to wait is put in again.
     ///
     /// To be called in every turn, also when nobody waits: else the first who does pays for all changes
     /// since.
-    mutating func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
+    func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
         // What has changed can't be gone through before it is in history.
         let revision = keyspace.isHistoryComplete ? keyspace.revision : settledRevision
         defer {
@@ -235,7 +234,7 @@ struct Waiters {
     }
 
     /// Wakes the polls of the keys that have changed since the last turn, and of the ranges around them.
-    private mutating func wakeForChanges(in keyspace: Keyspace) {
+    private func wakeForChanges(in keyspace: Keyspace) {
         let complete = keyspace.changes(since: settledRevision) { change in
             let key = change.key
             wake(.key(key))
@@ -258,7 +257,7 @@ extension Waiters {
     }
 
     /// Takes out everybody who waits for the end of a request.
-    mutating func take(endOf request: RequestID) -> [Waiter] {
+    func take(endOf request: RequestID) -> [Waiter] {
         (bySign.removeValue(forKey: .end(request)) ?? []).compactMap { take($0) }
     }
 }
@@ -273,35 +272,35 @@ extension Waiters {
     }
 
     /// Until when a request that has just come back with nothing may wait, which began at `start`.
-    mutating func waitEnd(of connection: ConnectionID, _ plan: RepeatPlan, since start: Instant) -> Instant {
-        trying.removeValue(forKey: connection) ?? start + plan.wait
+    func waitEnd(of handle: RequestHandle, _ plan: RepeatPlan, since start: Instant) -> Instant {
+        trying.removeValue(forKey: handle) ?? start + plan.wait
     }
 
     /// The request of this connection has come to an end; whether it was one that was tried again.
-    @discardableResult mutating func finishTry(_ connection: ConnectionID) -> Bool {
-        !trying.isEmpty && trying.removeValue(forKey: connection) != nil
+    @discardableResult func finishTry(_ handle: RequestHandle) -> Bool {
+        !trying.isEmpty && trying.removeValue(forKey: handle) != nil
     }
 
     /// Takes out the one that has waited longest for a row, of those for whom there may be something now, to
     /// be tried again.
-    mutating func takeOldest(
+    func takeOldest(
         at row: RowKey, where suits: (WritePlan) -> Bool = { _ in true }
-    ) -> (connection: ConnectionID, plan: WritePlan)? {
+    ) -> (handle: RequestHandle, plan: WritePlan)? {
         let id = bySign[.row(row)]?.first { id in
             if case .turn(_, let plan)? = byID[id]?.cause { suits(plan) } else { false }
         }
         guard let id, let waiter = take(id), case .turn(_, let plan) = waiter.cause else { return nil }
-        trying[waiter.connection] = waiter.deadline
-        return (waiter.connection, plan)
+        trying[waiter.handle] = waiter.deadline
+        return (waiter.handle, plan)
     }
 
     /// The next one for a row is tried at `instant`.
-    mutating func postpone(_ row: RowKey, to instant: Instant) {
+    func postpone(_ row: RowKey, to instant: Instant) {
         if bySign[.row(row)] != nil { postponed[row] = instant }
     }
 
     /// The rows for which the next one is to be tried now, in a fixed order.
-    mutating func takePostponed(at now: Instant) -> [RowKey] {
+    func takePostponed(at now: Instant) -> [RowKey] {
         guard !postponed.isEmpty else { return [] }
         let due = postponed.filter { $0.value <= now }.map(\.key)
         for row in due { postponed[row] = nil }

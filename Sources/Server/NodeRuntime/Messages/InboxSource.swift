@@ -1,6 +1,5 @@
 // Streams of what comes to inboxes.
 import API
-import HTTPServer
 import Primitives
 import Store
 import WatchProtocol
@@ -11,30 +10,37 @@ final class InboxSource: StreamSource {
     private let inbox: String
     private let query: InboxQuery
     private let format: WatchFormat
-    private let connection: ConnectionID
-    private unowned let loop: NodeLoop
+    private let handle: RequestHandle
+    private let core: ReplicaCore
+    private let directory: ParticipantDirectory
+    // Unowned, because these retain the table of streams, which retains this source.
+    private unowned let reader: InboxReader
+    private unowned let longPolls: LongPollManager
+    private unowned let responder: Responder
     private var place = InboxPlace()
     private var shown = NextMessages()
 
     init(
-        _ inbox: String, _ query: InboxQuery, _ format: WatchFormat, on connection: ConnectionID,
-        in loop: NodeLoop
+        _ inbox: String, _ query: InboxQuery, _ format: WatchFormat, on handle: RequestHandle,
+        reader: InboxReader, directory: ParticipantDirectory, longPolls: LongPollManager,
+        responder: Responder, core: ReplicaCore
     ) {
         (self.inbox, self.query, self.format) = (inbox, query, format)
-        (self.connection, self.loop) = (connection, loop)
+        (self.handle, self.reader, self.directory) = (handle, reader, directory)
+        (self.longPolls, self.responder, self.core) = (longPolls, responder, core)
         topic = .inbox(inbox)
     }
 
     func next(most: Int) -> StreamPiece {
         // Who has vanished must not be given messages that nobody else gets.
-        if query.takes, loop.dropIfSilent(connection) { return StreamPiece() }
-        guard loop.home(of: inbox) == loop.roster.own else {
-            let gone = loop.api.inboxGone(inbox, format, context: loop.context())
+        if query.takes, longPolls.dropIfSilent(handle) { return StreamPiece() }
+        guard directory.home(of: inbox) == core.roster.own else {
+            let gone = responder.nativeAPI.inboxGone(inbox, format, context: core.responseContext())
             return StreamPiece(lines: gone, isLast: true)
         }
-        shown = loop.next(in: inbox, query, after: place, most: min(16, most))
+        shown = reader.next(in: inbox, query, after: place, limit: min(16, most))
         var piece = StreamPiece(count: shown.items.count, isBehind: !shown.items.isEmpty)
-        for item in shown.items { piece.lines += loop.api.line(of: item, format) }
+        for item in shown.items { piece.lines += responder.nativeAPI.line(of: item, format) }
         return piece
     }
 
@@ -43,22 +49,9 @@ final class InboxSource: StreamSource {
         guard !shown.items.isEmpty else { return }
         place.number = shown.logged.last?.number ?? place.number
         place.order = shown.others.last?.order ?? place.order
-        if query.takes { loop.take(shown, from: inbox) }
+        if query.takes { reader.remove(shown, from: inbox) }
         shown = NextMessages()
     }
 
-    func signOfLife() -> [UInt8] { loop.api.signOfLife(format) }
-}
-
-extension NodeLoop {
-    /// Begins a stream of an inbox here.
-    func follow(
-        _ query: InboxQuery, _ stream: InboxStream, _ traits: RequestTraits, on connection: ConnectionID
-    ) {
-        let source = InboxSource(
-            inboxName(query.participant), query, stream.format, on: connection, in: self)
-        begin(
-            source, api.inboxStream(stream, traits: traits, context: context()), most: stream.most,
-            wait: stream.wait, traits, on: connection)
-    }
+    func signOfLife() -> [UInt8] { responder.nativeAPI.signOfLife(format) }
 }

@@ -13,7 +13,7 @@ import WatchProtocol
 import Watches
 
 /// What the node counts. Belongs to the node loop; nothing here is shared.
-struct NodeMetrics {
+final class NodeMetrics {
     private var metrics = Metrics()
     private let requestsFamily: Metrics.Family
     private let durationFamily: Metrics.Family
@@ -127,53 +127,53 @@ struct NodeMetrics {
     private static let usual: Set<String> = ["/kv/{key...}", "/txn"]
 
     /// Records the comparisons of states, and whether the node is out of service.
-    mutating func note(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?) {
+    func note(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?) {
         consistency.set(figures, count: count, reason, in: &metrics)
     }
 
     /// Notes what the node thinks of the others.
-    mutating func note(_ status: GossipStatus) { gossip.set(status, in: &metrics) }
+    func note(_ status: GossipStatus) { gossip.set(status, in: &metrics) }
 
     /// Notes whether the node's clock can be believed.
-    mutating func note(_ watch: ClockWatch) { clock.set(watch, in: &metrics) }
+    func note(_ watch: ClockWatch) { clock.set(watch, in: &metrics) }
 
     /// Notes what went over links.
-    mutating func note(_ layer: LinkLayer, _ events: EventLayer, _ outbox: Outbox) {
+    func note(_ layer: LinkLayer, _ events: EventLayer, _ outbox: Outbox) {
         ladder.set(layer, in: &metrics)
         ladder.set(outbox, in: &metrics)
         ladder.set(events, in: &metrics)
     }
 
     /// Notes how much there is of what is agreed upon, and what the process takes.
-    mutating func note(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
+    func note(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
 
     /// Notes what memory is used for.
-    mutating func note(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
+    func note(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
 
     /// Notes how the watches stand.
-    mutating func note(_ table: WatchTable, _ streams: Streams, _ seats: SeatLines) {
+    func note(_ table: WatchTable, _ streams: Streams, _ seats: SeatLines) {
         watches.set(table, streams, seats, in: &metrics)
     }
 
     /// Notes which faults act, and what they did.
-    mutating func note(_ table: FaultTable) { faults.set(table, in: &metrics) }
+    func note(_ table: FaultTable) { faults.set(table, in: &metrics) }
 
     /// Records when certificates and CRLs expire.
-    mutating func note(_ secrets: ServerSecrets) { certificates.set(secrets, in: &metrics) }
+    func note(_ secrets: ServerSecrets) { certificates.set(secrets, in: &metrics) }
 
     /// Notes how the backups are that the node keeps.
-    mutating func note(_ clock: BackupClock, since start: Instant, at now: Instant) {
+    func note(_ clock: BackupClock, since start: Instant, at now: Instant) {
         backups.set(clock, since: start, at: now, in: &metrics)
     }
 
     /// Notes how much was written down of who asked for what, and how much of that the file lacks.
-    mutating func note(_ trail: AuditTrail, _ file: AuditFile?) {
+    func note(_ trail: AuditTrail, _ file: AuditFile?) {
         metrics.set(audited, to: trail.placed)
         metrics.set(auditLost, to: file?.lost ?? 0)
     }
 
     /// A request was answered, or its answer has begun.
-    mutating func answered(_ request: RequestUnderWay, _ status: Int, at now: Instant) {
+    func answered(_ request: RequestUnderWay, _ status: Int, at now: Instant) {
         if status == 504 { metrics.increment(unknownOutcomes) }
         let key = RouteKey(route: request.asked.route, method: request.asked.method, status: status)
         let series = self.series[key] ?? register(key)
@@ -181,7 +181,7 @@ struct NodeMetrics {
         metrics.observe((now - request.began).seconds, in: series.duration)
     }
 
-    private mutating func register(_ key: RouteKey) -> Series {
+    private func register(_ key: RouteKey) -> Series {
         let route = key.route?.entry.pattern ?? "none"
         let method = "\(key.method)".lowercased()
         let new = Series(
@@ -195,13 +195,13 @@ struct NodeMetrics {
     }
 
     /// Writes of this node's clients went to the leader.
-    mutating func forwarded(_ count: Int) { metrics.increment(forwards, by: UInt64(count)) }
+    func forwarded(_ count: Int) { metrics.increment(forwards, by: UInt64(count)) }
 
     /// A peer refused a batch.
-    mutating func peerRefused() { metrics.increment(peerRefusals) }
+    func peerRefused() { metrics.increment(peerRefusals) }
 
     /// Entries go to the log; if this node leads, they are new.
-    mutating func persisting(_ persist: Persist, leads: Bool, at now: Instant) {
+    func persisting(_ persist: Persist, leads: Bool, at now: Instant) {
         if leads, timed == nil, let last = persist.entries.last { timed = (last.index, now) }
         metrics.increment(persists)
         metrics.increment(entries, by: UInt64(persist.entries.count))
@@ -211,22 +211,22 @@ struct NodeMetrics {
     var isTimingCommit: Bool { timed != nil }
 
     /// Everything up to this entry is committed.
-    mutating func committed(_ index: LogIndex, at now: Instant) {
+    func committed(_ index: LogIndex, at now: Instant) {
         guard let entry = timed, entry.index <= index else { return }
         metrics.observe((now - entry.since).seconds, in: commits)
         timed = nil
     }
 
-    mutating func synced(_ span: Instant.Span) { metrics.observe(span.seconds, in: syncs) }
+    func synced(_ span: Instant.Span) { metrics.observe(span.seconds, in: syncs) }
 
     /// A turn came so much later than it was due.
-    mutating func wasLate(by span: Instant.Span) { metrics.add(span.seconds, to: late) }
+    func wasLate(by span: Instant.Span) { metrics.add(span.seconds, to: late) }
 
-    mutating func stepped(_ step: CoordinationStep) {
+    func stepped(_ step: CoordinationStep) {
         if case .lease(_, .expired) = step { metrics.increment(expiredLeases) }
     }
 
-    mutating func transitioned(_ transition: Transition) {
+    func transitioned(_ transition: Transition) {
         timed = nil
         if transition.to == .candidate && transition.from != .candidate { metrics.increment(elections) }
         if let leader = transition.leader, leader != lastLeader {
@@ -236,17 +236,17 @@ struct NodeMetrics {
     }
 
     /// A checkpoint that a peer wants was found damaged.
-    mutating func foundDamagedCheckpoint() { metrics.increment(checkpointDamages) }
+    func foundDamagedCheckpoint() { metrics.increment(checkpointDamages) }
 
-    mutating func checkpointed(bytes: Int, took: Instant.Span) {
+    func checkpointed(bytes: Int, took: Instant.Span) {
         metrics.increment(checkpoints)
         metrics.set(checkpointBytes, to: bytes)
         metrics.set(checkpointSeconds, to: took.seconds)
     }
 
-    mutating func peerBytes(_ count: Int) { metrics.increment(peerBytesSent, by: UInt64(count)) }
+    func peerBytes(_ count: Int) { metrics.increment(peerBytesSent, by: UInt64(count)) }
 
-    mutating func exposition(openMetrics: Bool, _ look: StatusMetrics.Look) -> [UInt8] {
+    func exposition(openMetrics: Bool, _ look: StatusMetrics.Look) -> [UInt8] {
         status.set(look, in: &metrics)
         return metrics.exposition(openMetrics ? .openMetrics : .prometheus)
     }

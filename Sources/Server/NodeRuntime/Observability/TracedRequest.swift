@@ -4,7 +4,6 @@ import API
 import Clocks
 import Consensus
 import HTTP
-import HTTPServer
 import Platform
 import Primitives
 import Replication
@@ -45,48 +44,5 @@ struct TracedRequest {
         return RequestNews(
             deed: deed, trace: trace, parent: parent, requestID: requestID,
             isTrouble: failed || (took >= Self.slow && !isHeld))
-    }
-}
-
-extension NodeLoop {
-    /// At most so often is a traced request worth a warning: clients must not be able to flood the log.
-    private static var troublePause: Instant.Span { .milliseconds(10) }
-
-    /// Tells the caller of a traced request, and the log, how it went.
-    func endTrace(of connection: ConnectionID, _ response: inout Response) {
-        guard let request = traced.removeValue(forKey: connection) else { return }
-        api.add(request.trace, to: &response)
-        let id = response.fieldText("Parley-Request-Id")
-        var news = request.news(
-            status: response.status, problem: response.problem, requestID: id, at: Clock.now())
-        if news.isTrouble {
-            news.isTrouble = now - lastTrouble >= Self.troublePause
-            if news.isTrouble { lastTrouble = now }
-        }
-        report(.request(news))
-    }
-
-    /// As the leader, this node took a traced write from a follower, or refused it.
-    func tell(
-        _ id: RequestID, _ trace: TraceContext, from peer: NodeID, _ reason: ForwardRefusal.Reason?
-    ) {
-        let deed = RequestNews.Deed.tookWrite(from: name(of: peer), refusal: reason.map { "\($0)" })
-        let own = trace.child(spans.next())
-        report(.request(RequestNews(deed: deed, trace: own, parent: trace.span, requestID: "\(id)")))
-    }
-
-    /// A message from another node came for a participant of this one.
-    func put(
-        _ note: Note, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
-    ) {
-        var note = note
-        if let trace = note.trace {
-            let own = trace.child(spans.next())
-            note.trace = own
-            let deed = RequestNews.Deed.delivered(from: note.sender, channel: note.channel)
-            let id = "\(note.id)"
-            report(.request(RequestNews(deed: deed, trace: own, parent: trace.span, requestID: id)))
-        }
-        receive(note, stamp, from: origin, mayRepeat: mayRepeat)
     }
 }

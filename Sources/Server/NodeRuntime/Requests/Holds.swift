@@ -1,6 +1,5 @@
 // What is held for connected clients, found by connection, by lease and by when it must be seen to: there may
 // be as many as connections, and each turn is to look only at those that it is about.
-import HTTPServer
 import Primitives
 import Store
 
@@ -34,59 +33,59 @@ struct HeldMember {
 
 /// Everything that is held.
 struct Holds {
-    private var byConnection: [ConnectionID: Hold] = [:]
-    private var byLease: [RowKey: [ConnectionID]] = [:]
+    private var byHandle: [RequestHandle: Hold] = [:]
+    private var byLease: [RowKey: [RequestHandle]] = [:]
     /// An entry counts only if it tells when its hold is due.
-    private var agenda = Agenda<ConnectionID>()
+    private var agenda = Agenda<RequestHandle>()
 
-    var isEmpty: Bool { byConnection.isEmpty }
-    var count: Int { byConnection.count }
+    var isEmpty: Bool { byHandle.isEmpty }
+    var count: Int { byHandle.count }
     /// How many entries stand for them, outdated ones included.
     var entryCount: Int { agenda.count }
     /// The connections, in a fixed order.
-    var connections: [ConnectionID] { byConnection.keys.sorted { $0.slot < $1.slot } }
+    var handles: [RequestHandle] { byHandle.keys.sorted { $0.slot < $1.slot } }
 
     /// The connections for which a lease is held, by the lease's row.
-    func connections(holding row: RowKey) -> [ConnectionID] { byLease[row] ?? [] }
+    func handles(holding row: RowKey) -> [RequestHandle] { byLease[row] ?? [] }
 
-    subscript(_ connection: ConnectionID) -> Hold? {
-        get { byConnection[connection] }
+    subscript(_ handle: RequestHandle) -> Hold? {
+        get { byHandle[handle] }
         set {
-            let old = byConnection[connection]
-            byConnection[connection] = newValue
+            let old = byHandle[handle]
+            byHandle[handle] = newValue
             if old?.lease != newValue?.lease {
-                if let old { leave(old.lease, connection) }
-                if let newValue { byLease[RowKey(.lease, newValue.lease), default: []].append(connection) }
+                if let old { leave(old.lease, handle) }
+                if let newValue { byLease[RowKey(.lease, newValue.lease), default: []].append(handle) }
             }
-            if let newValue, old?.due != newValue.due { agenda.insert(connection, at: newValue.due) }
-            if agenda.count > 4 * byConnection.count + 64 { rebuild() }
+            if let newValue, old?.due != newValue.due { agenda.insert(handle, at: newValue.due) }
+            if agenda.count > 4 * byHandle.count + 64 { rebuild() }
         }
     }
 
     /// When the first must be seen to.
     mutating func nextDue() -> Instant {
-        while let first = agenda.first, byConnection[first.id]?.due != first.at { agenda.removeFirst() }
+        while let first = agenda.first, byHandle[first.id]?.due != first.at { agenda.removeFirst() }
         return agenda.first?.at ?? .never
     }
 
     /// The connections whose holds must be seen to. Each must be given its next time, or end.
-    mutating func takeDue(at now: Instant) -> [ConnectionID] {
-        var (connections, taken): ([ConnectionID], Set<ConnectionID>) = ([], [])
+    mutating func takeDue(at now: Instant) -> [RequestHandle] {
+        var (handles, taken): ([RequestHandle], Set<RequestHandle>) = ([], [])
         while nextDue() <= now, let first = agenda.first {
             agenda.removeFirst()
-            if taken.insert(first.id).inserted { connections.append(first.id) }
+            if taken.insert(first.id).inserted { handles.append(first.id) }
         }
-        return connections
+        return handles
     }
 
-    private mutating func leave(_ lease: String, _ connection: ConnectionID) {
+    private mutating func leave(_ lease: String, _ handle: RequestHandle) {
         let row = RowKey(.lease, lease)
-        byLease[row]?.removeAll { $0 == connection }
+        byLease[row]?.removeAll { $0 == handle }
         if byLease[row]?.isEmpty == true { byLease[row] = nil }
     }
 
     private mutating func rebuild() {
         agenda = Agenda()
-        for (connection, hold) in byConnection { agenda.insert(connection, at: hold.due) }
+        for (handle, hold) in byHandle { agenda.insert(handle, at: hold.due) }
     }
 }

@@ -1,14 +1,13 @@
 // Answers that take long to make, as lists of many megabytes do, are made on a thread of their own, from the
 // state that the question found: the node loop goes on meanwhile.
 import API
-import HTTPServer
 import Platform
 import Primitives
 import Store
 
 /// A read that is to be answered away from the node loop.
 struct LongRead: Sendable {
-    let connection: ConnectionID
+    let handle: RequestHandle
     let plan: ReadPlan
     let keyspace: Keyspace
     var context: AnswerContext
@@ -19,7 +18,7 @@ struct LongRead: Sendable {
 
 /// What came of it.
 struct LongReadResult: Sendable {
-    let connection: ConnectionID
+    let handle: RequestHandle
     let plan: ReadPlan
     let answer: ReadAnswer
     let deadline: Instant
@@ -51,7 +50,7 @@ struct ReadLoop: ~Copyable {
                 reports.deliver(
                     .read(
                         LongReadResult(
-                            connection: read.connection, plan: read.plan, answer: answer,
+                            handle: read.handle, plan: read.plan, answer: answer,
                             deadline: read.deadline)))
             }
             batch.removeAll(keepingCapacity: true)

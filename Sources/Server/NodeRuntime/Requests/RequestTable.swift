@@ -7,27 +7,27 @@ import Store
 /// A request that waits for the replica. Rare and large cases are boxed, so that the others move cheaply.
 enum PendingRequest {
     /// A write of one command.
-    case write(ConnectionID, WritePlan)
+    case write(RequestHandle, WritePlan)
     /// An import; its commands are committed one after the other.
     case importing(Importing)
     /// A read that waits until it may be answered.
-    case read(ConnectionID, ReadPlan, since: Instant)
+    case read(RequestHandle, ReadPlan, since: Instant)
     /// A question about the node that must be current.
-    indirect case local(ConnectionID, LocalPlan)
+    indirect case local(RequestHandle, LocalPlan)
     /// A message to somebody whom this node does not know yet.
-    indirect case message(ConnectionID, MessagePlan)
+    indirect case message(RequestHandle, MessagePlan)
     /// Many messages, of which one is to somebody whom this node does not know yet.
-    indirect case messages(ConnectionID, [MessagePlan], RequestTraits)
+    indirect case messages(RequestHandle, [MessagePlan], RequestTraits)
     /// Entries of the log are being read from disk.
-    indirect case log(ConnectionID, LocalPlan)
+    indirect case log(RequestHandle, LocalPlan)
     /// What is held for a connection is being renewed.
-    case renewal(ConnectionID, since: Instant)
+    case renewal(RequestHandle, since: Instant)
     /// Logged messages are being taken out of an inbox.
     indirect case taking(Taking)
     /// A request of which it is not known yet whether its sender may have it.
-    indirect case asking(ConnectionID, Asking)
+    indirect case asking(RequestHandle, Asking)
     /// A write for which a password is being hashed.
-    indirect case secret(ConnectionID, SecretPlan)
+    indirect case secret(RequestHandle, SecretPlan)
     /// A large body is arriving from a client that may turn out to have no valid credentials.
     case arriving(ConnectionID)
     /// A command that nobody waits for.
@@ -37,33 +37,33 @@ enum PendingRequest {
         var inbox: String
         var numbers: [UInt64]
         /// Who acknowledged them; nil if they were shown to somebody who takes what is shown.
-        var client: (connection: ConnectionID, plan: LocalPlan)?
+        var client: (handle: RequestHandle, plan: LocalPlan)?
     }
 
     /// A class, so that the growing response is never copied.
     final class Importing {
-        let connection: ConnectionID
+        let handle: RequestHandle
         var plan: ImportPlan
         var deadline: Instant
         let requestID: RequestID
 
-        init(connection: ConnectionID, plan: ImportPlan, deadline: Instant, requestID: RequestID) {
-            (self.connection, self.plan) = (connection, plan)
+        init(handle: RequestHandle, plan: ImportPlan, deadline: Instant, requestID: RequestID) {
+            (self.handle, self.plan) = (handle, plan)
             (self.deadline, self.requestID) = (deadline, requestID)
         }
     }
 
     /// The client that waits for it, and whether its permissions are checked again before it has any effect:
     /// those of a command are when it is applied.
-    fileprivate var client: (connection: ConnectionID, isCheckedLater: Bool)? {
+    fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
-        case .write(let connection, _), .asking(let connection, _), .secret(let connection, _):
-            (connection, true)
-        case .importing(let importing): (importing.connection, true)
-        case .taking(let taking): taking.client.map { ($0.connection, true) }
-        case .read(let connection, _, _), .local(let connection, _), .message(let connection, _),
-            .messages(let connection, _, _), .log(let connection, _):
-            (connection, false)
+        case .write(let handle, _), .asking(let handle, _), .secret(let handle, _):
+            (handle, true)
+        case .importing(let importing): (importing.handle, true)
+        case .taking(let taking): taking.client.map { ($0.handle, true) }
+        case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
+            .messages(let handle, _, _), .log(let handle, _):
+            (handle, false)
         case .renewal, .arriving, .unattended: nil
         }
     }
@@ -102,11 +102,11 @@ struct RequestTable {
 
     /// Drops the requests of clients that have lost their permission. Returns the connections whose requests
     /// stay, because they will be checked anyway.
-    mutating func cancel(on connections: Set<ConnectionID>) -> Set<ConnectionID> {
-        var staying: Set<ConnectionID> = []
+    mutating func cancel(on handles: Set<RequestHandle>) -> Set<RequestHandle> {
+        var staying: Set<RequestHandle> = []
         byToken = byToken.filter { _, request in
-            guard let client = request.client, connections.contains(client.connection) else { return true }
-            if client.isCheckedLater { staying.insert(client.connection) }
+            guard let client = request.client, handles.contains(client.handle) else { return true }
+            if client.isCheckedLater { staying.insert(client.handle) }
             return client.isCheckedLater
         }
         return staying

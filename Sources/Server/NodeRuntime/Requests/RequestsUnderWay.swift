@@ -33,43 +33,46 @@ final class RequestUnderWay {
 }
 
 /// The request under way on each connection, by slot: this is looked at twice for every request.
-struct RequestsUnderWay {
+final class RequestsUnderWay {
     private var bySlot: [RequestUnderWay?] = []
 
     /// The request under way on a connection.
-    subscript(connection: ConnectionID) -> RequestUnderWay? {
-        last(on: connection).flatMap { $0.hasEnded ? nil : $0 }
+    subscript(handle: RequestHandle) -> RequestUnderWay? {
+        last(on: handle).flatMap { $0.hasEnded ? nil : $0 }
     }
 
-    /// The last request on a connection, whose answer may be a stream that goes on.
-    func last(on connection: ConnectionID) -> RequestUnderWay? {
-        let slot = Int(connection.slot)
-        return slot < bySlot.count ? bySlot[slot] : nil
+    /// The request with this handle, even if its response has begun: that may be a stream that goes on.
+    func last(on handle: RequestHandle) -> RequestUnderWay? {
+        let slot = Int(handle.slot)
+        guard slot < bySlot.count, let request = bySlot[slot], request.generation == handle.generation else {
+            return nil
+        }
+        return request
     }
 
-    mutating func begin(_ request: RequestUnderWay, on connection: ConnectionID) {
-        let slot = Int(connection.slot)
+    func begin(_ request: RequestUnderWay, on handle: RequestHandle) {
+        let slot = Int(handle.slot)
         while bySlot.count <= slot { bySlot.append(nil) }
-        request.generation = connection.generation
+        request.generation = handle.generation
         bySlot[slot] = request
     }
 
     /// The last request of each slot, with its connection, which may be closed by now.
-    var all: [(ConnectionID, RequestUnderWay)] {
+    var all: [(RequestHandle, RequestUnderWay)] {
         bySlot.enumerated().compactMap { slot, request in
-            request.map { (ConnectionID(slot: UInt32(slot), generation: $0.generation), $0) }
+            request.map { (RequestHandle(slot: UInt32(slot), generation: $0.generation), $0) }
         }
     }
 
     /// Notes who sent a request.
-    func note(_ who: Principal, on connection: ConnectionID) { last(on: connection)?.who = who }
+    func note(_ who: Principal, on handle: RequestHandle) { last(on: handle)?.who = who }
 
     /// Notes what a write is called.
-    func note(_ id: RequestID, on connection: ConnectionID) { last(on: connection)?.id = id }
+    func note(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }
 
     /// Its answer has begun, or its client is gone.
-    func end(_ connection: ConnectionID) -> RequestUnderWay? {
-        let request = self[connection]
+    func end(_ handle: RequestHandle) -> RequestUnderWay? {
+        let request = self[handle]
         request?.hasEnded = true
         return request
     }

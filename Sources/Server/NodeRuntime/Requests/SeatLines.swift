@@ -32,28 +32,32 @@ final class SeatLines {
 final class SeatSource: StreamSource {
     let topic: StreamTopic
     private let view: SeatView
-    private unowned let loop: NodeLoop
+    private let states: SeatLines
+    private let core: ReplicaCore
+    private let staleness: StalenessPolicy
+    private let api: NativeAPI
     private var told: [UInt8] = []
 
-    init(_ view: SeatView, in loop: NodeLoop) {
-        (self.view, self.loop) = (view, loop)
+    init(_ view: SeatView, states: SeatLines, core: ReplicaCore, staleness: StalenessPolicy, api: NativeAPI) {
+        (self.view, self.states, self.core) = (view, states, core)
+        (self.staleness, self.api) = (staleness, api)
         topic = .seat(view.seat.row)
     }
 
     func next(most: Int) -> StreamPiece {
-        let line = loop.seatLines.line(of: view) { loop.api.line(of: view, in: loop.node.replica.keyspace) }
+        let line = states.line(of: view) { api.line(of: view, in: core.node.replica.keyspace) }
         guard line != told else { return StreamPiece() }
         told = line
-        loop.seatLines.noteTold()
+        states.noteTold()
         return StreamPiece(lines: line, count: 1)
     }
 
     func signOfLife() -> [UInt8] {
-        loop.api.seatBookmark(loop.node.replica.keyspace.revision, at: loop.bookmarkTime, view.format)
+        api.seatBookmark(core.node.replica.keyspace.revision, at: staleness.bookmarkTime, view.format)
     }
 
     func farewell(isStopping: Bool) -> [UInt8] {
         guard isStopping else { return signOfLife() }
-        return loop.api.seatBye(loop.node.replica.keyspace.revision, at: loop.bookmarkTime, view.format)
+        return api.seatBye(core.node.replica.keyspace.revision, at: staleness.bookmarkTime, view.format)
     }
 }

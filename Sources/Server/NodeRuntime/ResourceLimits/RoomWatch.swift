@@ -14,13 +14,9 @@ struct RoomWatch {
     var nextLook = Instant.zero
     /// From when on the next look may come early; never while the allowance for writes is large.
     var earlyLook = Instant.never
-    /// Whether the log could not get its next segment.
-    var isLogShort = false
     /// What this node is short of itself.
     var ownMemory: Shortage?
     var ownDisk: Shortage?
-    /// What is free on the disk and what is needed, where this node only goes on with what it holds back.
-    var lastRoom: (free: Int, needed: Int)?
     /// Why the cluster takes nothing that needs room, as far as this node knows.
     var obstacle: Shortage?
     /// What others said that they are short of, and until when it counts.
@@ -33,8 +29,6 @@ struct RoomWatch {
     var lowOverhead = 0
     /// The memory in use when the checkpoint that is being written began.
     var usedAtFreeze = 0
-    /// See ``MemoryBudget/responseLimit(using:)``.
-    var responseLimit = Int.max
     /// The most that the state has ever taken.
     var peakState = 0
     /// Derives the budget of the replicated caches.
@@ -43,25 +37,17 @@ struct RoomWatch {
     var frozenState: Int?
     /// Another checkpoint is to follow the one that is given up.
     var wantsCheckpoint = false
-    /// How many parts of a snapshot are still to be written.
-    var waitingParts = 0
     /// When people are warned next.
     var warnsAt = Instant.zero
     /// Whether people were told that writes are refused.
     var hasToldFull = false
     /// When history gives way next.
     var compactsAt = Instant.zero
-    /// When another checkpoint is asked for next to make the log shorter, and how long to wait then.
-    var tidiesAt = Instant.zero
-    var tidyPause = RoomWatch.leastTidyPause
-    static let leastTidyPause = Instant.Span.milliseconds(300)
 
-    var reserve: DiskReserve
-
-    init(budget: MemoryBudget, folder: String) {
+    init(budget: MemoryBudget) {
         self.budget = budget
         planner = CacheBudgetPlanner(ownLimit: budget.limit)
-        reserve = DiskReserve(in: folder)
+
     }
 
     /// Takes in what a request of another node says behind its path: what that is short of, or nothing.

@@ -1,0 +1,48 @@
+import API
+import HTTP
+import Primitives
+import Store
+import TLS
+
+/// Serves `/audit` from the records in memory.
+final class AuditEndpoint: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let auditTrail: AuditTrail
+    private let responder: Responder
+    private let streamer: StreamManager
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, auditTrail: AuditTrail, responder: Responder,
+        streamer: StreamManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.auditTrail = auditTrail
+        self.responder = responder
+        self.streamer = streamer
+    }
+
+    func serve(_ plan: AuditPlan, on handle: RequestHandle) {
+        let start = auditTrail.place(after: plan.query.after)
+        switch plan.form {
+        case .list(let limit):
+            let isComplete =
+                start.isKnown && (plan.query.after == nil || start.place >= auditTrail.dropped(plan.query))
+            let found =
+                plan.query.after == nil
+                ? auditTrail.newest(plan.query, most: limit)
+                : auditTrail.records(plan.query, after: start.place, most: limit).records
+            responder.send(
+                handle,
+                responder.nativeAPI.render(
+                    audit: found, of: plan, isWhole: isComplete, context: core.responseContext()))
+        case .follow(let format, let limit, let wait):
+            streamer.begin(
+                LogSource(auditTrail, plan.query, after: start, format, responder.nativeAPI),
+                responder.nativeAPI.auditStream(format, of: plan, context: core.responseContext()),
+                limit: limit, wait: wait, plan.traits,
+                on: handle)
+        }
+    }
+}

@@ -1,0 +1,304 @@
+import API
+import Consensus
+import Cryptography
+import HTTP
+import HTTPServer
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import WAL
+import WatchProtocol
+import Watches
+
+/// A request of which it is not known yet whether it may be carried out.
+struct Asking {
+    let request: Request
+    let plan: Plan
+    let route: RoutePlace
+}
+
+/// Authenticates requests and checks their permissions. The permissions of a write are checked again when it
+/// is applied.
+final class Authenticator: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let doctor: Doctor
+    private let callers: Callers
+    private let passwordQueue: Mailbox<PasswordJob?>
+    private let machineToken: MachineToken?
+    private let quorum: QuorumMonitor
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let rateLimits: RateLimitEnforcer
+    /// Continues a request that was authorized after a delay.
+    var onAuthorized: (Asking, RequestHandle) -> Void = { _, _ in }
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, doctor: Doctor, callers: Callers, passwordQueue: Mailbox<PasswordJob?>,
+        machineToken: MachineToken?, quorum: QuorumMonitor, responder: Responder,
+        permissions: PermissionChecker, rateLimits: RateLimitEnforcer
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.doctor = doctor
+        self.callers = callers
+        self.passwordQueue = passwordQueue
+        self.machineToken = machineToken
+        self.quorum = quorum
+        self.responder = responder
+        self.permissions = permissions
+        self.rateLimits = rateLimits
+    }
+
+    /// Whether a request may go on; else it was refused, or goes on later. `isUpToDate` says that this node knows
+    /// of every user and right that there was when the request came.
+    func authorize(_ pending: Asking, on handle: RequestHandle, isUpToDate: Bool = false) -> Bool {
+        guard core.node.replica.keyspace.access.isEnabled || pending.route.entry.isAboutAccess,
+            let required = requiredPermissions(of: pending.request, pending.plan, pending.route)
+        else { return true }
+        switch responder.api.credentials(of: pending.request, on: pending.route) {
+        case .none:
+            guard let name = certifiedName(of: transport.visitor(of: handle)),
+                core.node.replica.keyspace.access.users[name] != nil
+            else {
+                let reason =
+                    transport.visitor(of: handle).certificate == nil
+                    ? "the request does not say who sends it"
+                    : "the request has no token, and its client certificate is not that of a user"
+                return deny(pending, Self.unauthenticated(reason), on: handle)
+            }
+            inFlight.note(Principal(user: name), on: handle)
+            return authorize(Principal(user: name), required, pending, on: handle, isUpToDate: isUpToDate)
+        case .unreadable:
+            let reason = "Authorization is neither Bearer and a token nor Basic and a password"
+            return deny(pending, Self.unauthenticated(reason), on: handle)
+        case .token(MachineToken.id, let secret):
+            guard machineToken?.isRight(secret) == true else {
+                let problem = Self.unauthenticated("the token was for another node, or another start of it")
+                return deny(pending, problem, on: handle)
+            }
+            guard let name = core.node.replica.keyspace.access.firstAdministrator else {
+                return deny(pending, Problem(.noAdministrator), on: handle, isUpToDate: isUpToDate)
+            }
+            inFlight.note(Principal(user: name, token: MachineToken.id), on: handle)
+            return authorize(Principal(user: name), required, pending, on: handle, isUpToDate: isUpToDate)
+        case .token(let id, let secret):
+            let token = core.node.replica.keyspace.access.tokens[id]
+            if let token { inFlight.note(Principal(user: token.user, token: id), on: handle) }
+            guard let token, Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes) else {
+                let problem = Self.unauthenticated("there is no such token, or it has ended")
+                return deny(pending, problem, on: handle, isUpToDate: isUpToDate)
+            }
+            return authorize(
+                Principal(user: token.user, token: id), required, pending, on: handle, isUpToDate: isUpToDate)
+        case .password(let user, let password):
+            // Who is not known may have typed his password in the place of his name.
+            if core.node.replica.keyspace.access.users[user] != nil {
+                inFlight.note(Principal(user: user), on: handle)
+            }
+            let storedHash = core.node.replica.keyspace.access.users[user]?.password
+            guard callers.passwords.isRight(user, password, storedHash, at: now) else {
+                if isUpToDate {
+                    verifyPassword(password, of: user, pending, on: handle)
+                } else {
+                    retryAfterReadIndex(pending, handle)
+                }
+                return false
+            }
+            return authorize(Principal(user: user), required, pending, on: handle, isUpToDate: isUpToDate)
+        }
+    }
+
+    func authorize(
+        _ principal: Principal, _ required: [Need], _ pending: Asking, on handle: RequestHandle,
+        isUpToDate: Bool
+    ) -> Bool {
+        let known = KnownPrincipal(principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
+        if let rejection = known.judge.refusal(of: required) {
+            return deny(pending, NativeAPI.problem(rejection), on: handle, isUpToDate: isUpToDate)
+        }
+        permissions.setCaller(known, required, on: handle)
+        if principal.token != nil, let field = pending.request.field("authorization") {
+            callers.remember(field, of: known, on: handle)
+        }
+        return true
+    }
+
+    /// Whether a request may go on that has the same token as the one before it, while no right has changed.
+    /// Most are such. False: nothing was done.
+    func authorizeCached(
+        _ request: Request, _ plan: Plan, _ route: RoutePlace, on handle: RequestHandle
+    ) -> Bool {
+        guard core.node.replica.keyspace.access.isEnabled, let field = request.field("authorization"),
+            let known = callers.sender(of: field, on: handle), permissions.isCurrent(known),
+            let required = requiredPermissions(of: request, plan, route),
+            known.judge.refusal(of: required) == nil
+        else { return false }
+        inFlight.note(known.who, on: handle)
+        permissions.setCaller(known, required, on: handle)
+        return true
+    }
+
+    func requiredPermissions(of request: Request, _ plan: Plan, _ route: RoutePlace) -> [Need]? {
+        if request.method == .head, NativeAPI.isPublic(.head, route) { return nil }
+        return responder.api.needs(of: request, plan, on: route) { core.node.replica.keyspace.task($0)?.kind }
+    }
+
+    /// Refuses a request, but only once this node knows of every user and right that there was when it came:
+    /// what was allowed a moment ago through another node is not refused here. Answers false.
+    private func deny(
+        _ pending: Asking, _ problem: Problem, on handle: RequestHandle, isUpToDate: Bool = true
+    ) -> Bool {
+        if isUpToDate {
+            // Who has no right to something is known all the same.
+            let principal = problem.code == .permissionDenied ? inFlight[handle]?.who : nil
+            guard rateLimits.admit(pending.request, on: nil, by: principal, handle) else { return false }
+            let traits = responder.api.traits(of: pending.request)
+            doctor.refused(problem.code, at: now)
+            responder.send(
+                handle, responder.api.problem(problem, traits: traits, context: core.responseContext()))
+        } else {
+            retryAfterReadIndex(pending, handle)
+        }
+        return false
+    }
+
+    private func retryAfterReadIndex(_ pending: Asking, _ handle: RequestHandle) {
+        let token = core.pending.insert(.asking(handle, pending))
+        core.step(.read(token: token, deadline: now + .seconds(5)))
+    }
+
+    /// The node knows now what there was when the request came; or it can't, and goes by what it has.
+    func retry(_ pending: Asking, on handle: RequestHandle, failure: ProblemCode = .noLeader) {
+        guard transport.isWaiting(handle),
+            permissions.knowsAuthState || allowsBeforeCatchUp(pending, on: handle, after: failure),
+            !core.node.replica.keyspace.access.isFounded || authorize(pending, on: handle, isUpToDate: true),
+            rateLimits.admit(pending.request, on: pending.route, handle)
+        else { return }
+        onAuthorized(pending, handle)
+    }
+
+    private static func unauthenticated(_ reason: String) -> Problem { Problem(.unauthenticated, reason) }
+
+    /// Has a password checked; the request goes on after that.
+    private func verifyPassword(
+        _ password: Sealed, of user: String, _ pending: Asking, on handle: RequestHandle
+    ) {
+        let storedHash = core.node.replica.keyspace.access.users[user]?.password
+        let ticket = core.pending.insert(.asking(handle, pending))
+        let attempt = callers.passwords.show(
+            user, password, storedHash, from: transport.visitor(of: handle).address, ticket: ticket, at: now)
+        let decoy = callers.passwords.decoy
+        switch attempt {
+        case .underWay, .right: return
+        case .tooMany: break
+        case .new:
+            let known = storedHash.flatMap { PasswordForm(String(decoding: $0.bytes, as: UTF8.self)) }
+            let job = PasswordJob(ticket: ticket, password: password, form: known ?? decoy)
+            if passwordQueue.post(job) { return }
+            _ = callers.passwords.end(ticket, isRight: false, at: now)
+        }
+        _ = core.pending.remove(ticket)
+        let detail =
+            attempt == .tooMany
+            ? "\(KnownPasswords.mostFailures) wrong passwords came for this user within a minute"
+            : "too many passwords are being checked"
+        responder.reject(handle, .rateLimited, responder.api.traits(of: pending.request), detail: detail)
+    }
+
+    /// A password was hashed.
+    func finishHashing(_ result: PasswordResult, write: (SecretPlan, Sealed, RequestHandle) -> Void) {
+        if let warning = result.warning { report(.warning(warning)) }
+        let tickets = callers.passwords.end(result.ticket, isRight: result.isRight, at: now)
+        for ticket in tickets.isEmpty ? [result.ticket] : tickets {
+            switch core.pending.remove(ticket) {
+            case .asking(let handle, let pending):
+                guard transport.isWaiting(handle) else { continue }
+                if result.isRight {
+                    retry(pending, on: handle)
+                } else {
+                    let problem = Self.unauthenticated("there is no such user, or the password is wrong")
+                    _ = deny(pending, problem, on: handle)
+                }
+            case .secret(let handle, let plan):
+                guard transport.isWaiting(handle) else { continue }
+                guard let hash = result.hash else {
+                    return responder.reject(handle, .memoryFull, plan.traits)
+                }
+                write(plan, hash, handle)
+            default: break
+            }
+        }
+    }
+
+    /// The name in the certificate that a client has shown, which stands for the user who is called so. A
+    /// node is no user, though one may be called like it.
+    private func certifiedName(of visitor: Visitor) -> String? {
+        guard let certificate = visitor.certificate, !certificate.isNode else {
+            return nil
+        }
+        return certificate.name
+    }
+
+    /// The user that a request's head proves, as far as that is known without hashing a password.
+    func principal(inHeadOf request: Request, from visitor: Visitor) -> Principal? {
+        let access = core.node.replica.keyspace.access
+        switch responder.api.credentials(inHeadOf: request) {
+        case .unreadable: return nil
+        case .none:
+            return certifiedName(of: visitor).flatMap { access.users[$0] }.map { Principal(user: $0.name) }
+        case .token(MachineToken.id, let secret):
+            guard machineToken?.isRight(secret) == true else { return nil }
+            return access.firstAdministrator.map { Principal(user: $0) }
+        case .token(let id, let secret):
+            guard let token = access.tokens[id],
+                Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes)
+            else { return nil }
+            return Principal(user: token.user, token: id)
+        case .password(let user, let password):
+            let isRight = callers.passwords.isRight(user, password, access.users[user]?.password, at: now)
+            return isRight ? Principal(user: user) : nil
+        }
+    }
+
+    /// Whether a request may go on although the node does not know the auth state; else it was rejected, or
+    /// continues later. `failure` is why the leader could not be asked, once that was tried.
+    func allowsBeforeCatchUp(
+        _ pending: Asking, on handle: RequestHandle, after failure: ProblemCode? = nil
+    ) -> Bool {
+        let request = pending.request
+        if NativeAPI.isPublic(request.method, pending.route) || hasRecoveryToken(request) { return true }
+        let mayWait = failure == nil && !core.node.isRemoved
+        let decision = callers.readiness.decide(
+            isNodeStatus: pending.plan.isNodeStatus,
+            timeout: mayWait ? responder.api.timeout(of: request, on: pending.route) : nil,
+            permissions.situation)
+        switch decision {
+        case .serve where environment.failure == nil: return true
+        case .wait(let timeout):
+            core.step(.read(token: core.pending.insert(.asking(handle, pending)), deadline: now + timeout))
+        case .serve, .reject:
+            let code = failure ?? .noLeader
+            let rule = "this node serves no data until it has caught up with a leader after its start"
+            let detail = quorum.detail(for: code).map { "\($0); \(rule)" } ?? rule
+            responder.reject(handle, code, responder.api.traits(of: request), detail: detail)
+        }
+        return false
+    }
+
+    /// A client that can read the data directory has the node's copy anyway.
+    private func hasRecoveryToken(_ request: Request) -> Bool {
+        guard case .token(MachineToken.id, let secret) = responder.api.credentials(inHeadOf: request) else {
+            return false
+        }
+        return machineToken?.isRight(secret) == true
+    }
+}

@@ -1,0 +1,70 @@
+import API
+import Cryptography
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import WatchProtocol
+import Watches
+
+/// Hashes a password or generates a token, and then proposes the write that stores it.
+final class CredentialIssuer: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let callers: Callers
+    private let passwordQueue: Mailbox<PasswordJob?>
+    private let responder: Responder
+    private let writes: WriteHandler
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, callers: Callers,
+        passwordQueue: Mailbox<PasswordJob?>, responder: Responder, writes: WriteHandler
+    ) {
+        self.environment = environment
+        self.core = core
+        self.callers = callers
+        self.passwordQueue = passwordQueue
+        self.responder = responder
+        self.writes = writes
+    }
+
+    /// Makes what a write needs that nobody may know.
+    func issue(_ plan: SecretPlan, on handle: RequestHandle) {
+        guard core.node.replica.keyspace.agreedLevel >= .users else {
+            return responder.reject(handle, .upgradeUnfinished, plan.traits)
+        }
+        // Who was admitted without being known wants to be the first: nothing is hashed for others.
+        if core.node.replica.keyspace.access.isFounded, callers[handle] == nil {
+            return responder.send(
+                handle,
+                responder.api.problem(
+                    NativeAPI.problem(AccessRefusal.founded), traits: plan.traits,
+                    context: core.responseContext())
+            )
+        }
+        guard let password = plan.password else { return commit(plan, nil, on: handle) }
+        let ticket = core.pending.insert(.secret(handle, plan))
+        guard !passwordQueue.post(PasswordJob(ticket: ticket, password: password, form: nil)) else { return }
+        _ = core.pending.remove(ticket)
+        responder.reject(handle, .rateLimited, plan.traits, detail: "too many passwords are being checked")
+    }
+
+    func commit(_ plan: SecretPlan, _ hash: Sealed?, on handle: RequestHandle) {
+        var secrets = SecretPlan.Secrets()
+        (secrets.caller, secrets.password) = (callers[handle]?.who, hash)
+        if plan.makesToken {
+            let secret = hexadecimal(Secret.random(24))
+            secrets.token = (
+                hexadecimal(Secret.random(8)), secret, Sealed(Secret.digest(Array(secret.utf8)))
+            )
+        }
+        do throws(Problem) {
+            writes.write(try plan.write(secrets), on: handle)
+        } catch {
+            responder.send(
+                handle, responder.api.problem(error, traits: plan.traits, context: core.responseContext()))
+        }
+    }
+}

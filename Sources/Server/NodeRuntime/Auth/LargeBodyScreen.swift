@@ -1,0 +1,68 @@
+import API
+import Consensus
+import HTTP
+import HTTPServer
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// Rejects large bodies from clients without valid credentials before they are buffered.
+final class LargeBodyScreen: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let doctor: Doctor
+    private let http: HTTPTransport
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let authenticator: Authenticator
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, http: HTTPTransport,
+        responder: Responder, permissions: PermissionChecker, authenticator: Authenticator
+    ) {
+        self.environment = environment
+        self.core = core
+        self.doctor = doctor
+        self.http = http
+        self.responder = responder
+        self.permissions = permissions
+        self.authenticator = authenticator
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.admission) { [self] in screen() }
+    }
+
+    /// Looks at the credentials of requests whose bodies have grown large, before the rest is buffered.
+    private func screen() {
+        for connection in http.takeLargeBodies() where unauthenticatedHead(on: connection) != nil {
+            // The token may have been created a moment ago through another node.
+            core.step(.read(token: core.pending.insert(.arriving(connection)), deadline: now + .seconds(5)))
+        }
+    }
+
+    /// Rejects the request that is still arriving, if its credentials are still invalid.
+    func rejectIfUnauthenticated(on connection: ConnectionID) {
+        guard permissions.knowsAuthState, let head = unauthenticatedHead(on: connection) else { return }
+        let response = responder.api.problem(
+            .unauthenticated, detail: "the request has no valid token or client certificate",
+            traits: responder.api.traits(of: head), context: core.responseContext())
+        let route = responder.api.planAndRoute(for: head, defersBody: false).route
+        let audited = route.map { AuditedRequest.of(head, .deferred($0), on: $0) } ?? AuditedRequest(head)
+        let request = RequestUnderWay(asked: audited, visitor: http.visitor(on: connection), began: now)
+        doctor.refused(.unauthenticated, at: now)
+        responder.recordResponse(to: request, response)
+        http.rejectArriving(on: connection, response)
+    }
+
+    private func unauthenticatedHead(on connection: ConnectionID) -> Request? {
+        guard core.node.replica.keyspace.access.isEnabled, core.outOfService == nil,
+            let head = http.arrivingHead(on: connection), !head.path.starts(with: "/peer/".utf8)
+        else { return nil }
+        // A password is hashed once the request is complete.
+        if case .password = responder.api.credentials(inHeadOf: head) { return nil }
+        return authenticator.principal(inHeadOf: head, from: http.visitor(on: connection)) == nil ? head : nil
+    }
+}

@@ -1,0 +1,165 @@
+import API
+import HTTP
+import HTTPServer
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Watches
+
+/// Checks every open request again when users, permissions or tokens change. It goes through all requests,
+/// not through the kinds of long-lived ones, so a new kind is ended too.
+final class Reauthorizer: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let streams: Streams
+    private let waiters: Waiters
+    private let callers: Callers
+    private let auditor: AuditRecorder
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let submitter: CommandSubmitter
+    private let longPolls: LongPollManager
+    private let watches: WatchManager
+    private let holds: HoldManager
+    private let authenticator: Authenticator
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, streams: Streams, waiters: Waiters, callers: Callers,
+        auditor: AuditRecorder, responder: Responder, permissions: PermissionChecker,
+        submitter: CommandSubmitter, longPolls: LongPollManager, watches: WatchManager, holds: HoldManager,
+        authenticator: Authenticator
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.streams = streams
+        self.waiters = waiters
+        self.callers = callers
+        self.auditor = auditor
+        self.responder = responder
+        self.permissions = permissions
+        self.submitter = submitter
+        self.longPolls = longPolls
+        self.watches = watches
+        self.holds = holds
+        self.authenticator = authenticator
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in callers.nextEnd }
+        // Before any response is built from the new state.
+        scheduler.on(.beforeEffects) { [self] in if isDue { reauthorize() } }
+        scheduler.on(.deliver) { [self] in if isDue { finishPass() } }
+    }
+
+    /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
+    private var isDue: Bool {
+        callers.version != core.node.replica.keyspace.access.version || callers.nextEnd <= now
+    }
+
+    /// Completes the check at the end of the turn: since the first pass, before the turn's responses, writes
+    /// may have begun to wait or to hold a lease.
+    private func finishPass() {
+        (callers.version, callers.nextEnd) = (core.node.replica.keyspace.access.version, .never)
+        reauthorize()
+    }
+
+    /// Ends the open requests that are no longer allowed.
+    private func reauthorize() {
+        guard core.node.replica.keyspace.access.isFounded else { return }
+        let isEnabled = core.node.replica.keyspace.access.isEnabled
+        var denied: [(handle: RequestHandle, problem: Problem)] = []
+        for (handle, request) in inFlight.all {
+            guard request.hasEnded ? transport.isStreaming(handle) : transport.isWaiting(handle),
+                let route = request.asked.route, isEnabled || route.entry.isAboutAccess,
+                !NativeAPI.isPublic(request.asked.method, route),
+                let problem = denial(of: request, route, on: handle)
+            else { continue }
+            denied.append((handle, problem))
+        }
+        guard !denied.isEmpty else { return }
+        let checkedLater = core.pending.cancel(on: Set(denied.map(\.handle)))
+        for (handle, problem) in denied where !checkedLater.contains(handle) {
+            terminate(handle, problem)
+        }
+    }
+
+    private func denial(
+        of request: RequestUnderWay, _ route: RoutePlace, on handle: RequestHandle
+    ) -> Problem? {
+        if callers[handle] == nil { authenticateLate(request, route, on: handle) }
+        guard let caller = callers[handle] else {
+            return Problem(
+                .unauthenticated, "authentication was enabled: repeat the request with credentials")
+        }
+        let lease = holds.hold(of: handle)?.lease
+        if let rejection = permissions.rejection(of: caller)
+            ?? lease.flatMap({ permissions.denial(ofLease: $0, on: handle) })
+        {
+            return NativeAPI.problem(rejection)
+        }
+        if let (keys, permission) = caller.sight,
+            core.node.replica.keyspace.sight(of: caller.who, with: permission) != keys
+        {
+            return NativeAPI.problem(AccessRefusal.denied(user: caller.who.user, permission, .kv, name: []))
+        }
+        permissions.scheduleExpiry(of: caller.known)
+        return nil
+    }
+
+    /// Identifies the client of a request that began before authentication was enabled.
+    private func authenticateLate(
+        _ request: RequestUnderWay, _ route: RoutePlace, on handle: RequestHandle
+    ) {
+        guard let head = request.head,
+            let principal = authenticator.principal(inHeadOf: head, from: transport.visitor(of: handle)),
+            let required = authenticator.requiredPermissions(of: head, .deferred(route), route)
+        else { return }
+        request.who = principal
+        let known = KnownPrincipal(principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
+        permissions.setCaller(known, required + request.unfilteredNeeds, on: handle)
+    }
+
+    private func terminate(_ handle: RequestHandle, _ problem: Problem) {
+        if let waiter = waiters.remove(handle) {
+            // With an idempotency key it keeps its place only if its user can return, as with a new token.
+            let canReturn = callers[handle].map {
+                permissions.authorizer(Principal(user: $0.who.user)).refusal(of: $0.needs) == nil
+            }
+            if case .end(let request, _, _) = waiter.cause, canReturn != true {
+                submitter.abandon(request)
+            } else {
+                longPolls.cancel(waiter)
+            }
+            transport.watch(handle, false)
+            return responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
+        }
+        guard transport.isStreaming(handle) else {
+            // Closing keeps a late result from being taken for the response to the next request.
+            var problem = problem
+            problem.closes = true
+            responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
+            return responder.notifyClosed(handle)
+        }
+        auditor.recordRevocation(of: handle, problem.code)
+        if let hold = holds.hold(of: handle) {
+            holds.release(hold, of: handle)
+            holds.end(handle, problem.code, problem.detail)
+        } else if let format = watches.format(of: handle) ?? streams.format(of: handle) {
+            watches.remove(handle)
+            streams.remove(handle)
+            let line = responder.api.lastLine(problem, format, context: core.responseContext())
+            transport.endStream(handle, line)
+        } else {
+            // A partial body must not pass for a whole one.
+            transport.close(handle)
+            responder.notifyClosed(handle)
+        }
+    }
+}

@@ -1,0 +1,274 @@
+import API
+import Consensus
+import Diagnostics
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// Schedules the node's own backups (`--backup-to`): a full one at each interval, and incremental files in
+/// between.
+final class BackupCoordinator: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let mailbox: Mailbox<NodeInput>
+    private let diskQueue: Mailbox<LogCommand>
+    private let backupQueue: Mailbox<BackupCommand>
+    /// Returns why this node's state may be out of date; nil if it is current.
+    private let reasonNotCurrent: () -> String?
+    /// The backups that the node keeps by itself, if it does.
+    private(set) var schedule: BackupClock?
+    /// What is copied between them; nil until there is one.
+    private var incremental: ChangesClock?
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, mailbox: Mailbox<NodeInput>,
+        diskQueue: Mailbox<LogCommand>, backupQueue: Mailbox<BackupCommand>, writer: UInt64,
+        reasonNotCurrent: @escaping () -> String?
+    ) {
+        self.environment = environment
+        self.core = core
+        self.mailbox = mailbox
+        self.diskQueue = diskQueue
+        self.backupQueue = backupQueue
+        self.reasonNotCurrent = reasonNotCurrent
+        // After a restart at once, before the log loses entries that no incremental file has. A new cluster
+        // gets its identity first.
+        let delay: Instant.Span = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
+        schedule = environment.configuration.keptBackups.map {
+            BackupClock(plan: $0, next: environment.startedAt + min($0.interval, delay))
+        }
+        schedule?.writer = writer
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        guard schedule != nil else { return }
+        scheduler.addDeadline { [self] in min(schedule?.next ?? .never, incremental?.next ?? .never) }
+        scheduler.on(.timers) { [self] in
+            advanceFullBackup()
+            advanceIncremental()
+        }
+    }
+
+    var stats: [any Judged] { schedule.map { [$0.figures(since: environment.startedAt, at: now)] } ?? [] }
+
+    func logWasTruncated() { incremental?.logWasCut(at: now) }
+
+    private func owner(_ clock: BackupClock) -> BackupOwner {
+        BackupOwner(
+            node: configuration.name, writer: clock.writer, history: core.node.replica.keyspace.historyID)
+    }
+
+    /// Has a backup written when it is time, with everything that was there then.
+    private func advanceFullBackup() {
+        guard let next = schedule?.next, next <= now, var clock = schedule else { return }
+        defer { schedule = clock }
+        clock.next = now + .seconds(1)
+        let isOverdue = clock.figures(since: environment.startedAt, at: now).isOverdue
+        if isOverdue, !clock.isOverdue, clock.failure == nil {
+            report(.warning("no backup in \(clock.plan.place): it is overdue, and still being written"))
+        }
+        clock.isOverdue = isOverdue
+        guard checkCurrency(&clock) else {
+            // A node that has just started is current in a moment.
+            if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
+            return
+        }
+        guard !clock.isCopying else { return }
+        guard clock.due <= now else {
+            clock.next = min(clock.next, clock.due)
+            return
+        }
+        if clock.wanted == nil {
+            (clock.wanted, clock.dueSince) = (core.node.replica.keyspace.appliedIndex, (now, wall))
+        }
+        let newest = core.node.replica.checkpoint.position
+        guard let wanted = clock.wanted, newest.index >= wanted else {
+            core.node.wantCheckpoint(at: now, wall: wall)
+            clock.next = now + .milliseconds(250)
+            if now - clock.dueSince.instant > BackupClock.pause {
+                fail(&clock, "no snapshot could be written")
+            }
+            return
+        }
+        // From here on an earlier time means that another backup was asked for meanwhile.
+        (clock.wanted, clock.isCopying, clock.due) = (nil, true, .never)
+        let job = BackupJob(
+            position: newest, plan: clock.plan, owner: owner(clock), time: clock.dueSince.time,
+            changesSince: incremental?.writingSince
+                ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
+        backupQueue.deliver(.keep(job))
+    }
+
+    /// A node that is not current writes no full backup: it would look fresh, and push out older ones.
+    private func checkCurrency(_ clock: inout BackupClock) -> Bool {
+        guard let reason = self.reasonNotCurrent() else {
+            if clock.staleFailure != nil { report(.notice("this node is current again: backups resume")) }
+            (clock.notCurrentSince, clock.staleFailure) = (nil, nil)
+            return true
+        }
+        let since = clock.notCurrentSince ?? now
+        (clock.notCurrentSince, clock.wanted) = (since, nil)
+        guard now - since >= BackupClock.grace else { return false }
+        let failure = "this node may not have the cluster's current state: \(reason)"
+        if clock.staleFailure == nil { report(.warning("no backup in \(clock.plan.place): \(failure)")) }
+        clock.staleFailure = failure
+        return false
+    }
+
+    /// A backup has begun or was written, or why it was not.
+    func recordFullBackup(_ progress: KeptBackup?, _ failure: String?) {
+        guard var clock = schedule else { return }
+        defer { schedule = clock }
+        switch progress {
+        case nil: fail(&clock, failure ?? "")
+        case .began(let base, let copied, let isFirst):
+            (clock.base, clock.isFirst) = (base, isFirst)
+            beginIncremental(after: base, copied: clock.hasGap ? nil : copied)
+            if clock.hasGap { (clock.hasGap, clock.changesFailure) = (false, nil) }
+        case .finished(let base, let retentionFailure, let untagged):
+            let destination = clock.plan.place
+            if clock.copyFailure != nil { report(.notice("a backup was written to \(destination) again")) }
+            if let retentionFailure, clock.retentionFailure == nil {
+                report(.warning("expired backups in \(destination) can't be deleted: \(retentionFailure)"))
+            }
+            if untagged > 0, clock.written == nil {
+                report(
+                    .notice(
+                        "\(untagged) files in \(destination) are from an earlier release and may be another "
+                            + "cluster's, so retention leaves them: delete them when they have expired"
+                    ))
+            }
+            (clock.copyFailure, clock.retentionFailure, clock.isOverdue) = (nil, retentionFailure, false)
+            (clock.written, clock.lastSuccess, clock.isCopying) = (base, now, false)
+            clock.due = min(clock.due, clock.dueSince.instant + clock.plan.interval)
+            clock.next = min(clock.next, clock.due)
+            incremental?.maySkip = clock.changesFailure != nil
+        }
+    }
+
+    private func fail(_ clock: inout BackupClock, _ reason: String) {
+        report(.warning("no backup in \(clock.plan.place): \(reason)"))
+        (clock.copyFailure, clock.wanted, clock.isCopying) = (reason, nil, false)
+        clock.base = clock.written ?? (clock.isFirst ? nil : clock.base)
+        clock.due = now + min(BackupClock.pause, clock.plan.interval)
+    }
+
+    /// A backup has begun: changes are copied from now on, after those that were copied before the node
+    /// started, if the log goes back so far.
+    private func beginIncremental(after base: BackupBase, copied: LogIndex?) {
+        guard incremental == nil else { return }
+        var clock = ChangesClock(after: base.id, at: now)
+        if let copied, copied != clock.last, copied <= core.node.replica.keyspace.appliedIndex {
+            (clock.last, clock.link) = (copied, nil)
+        }
+        incremental = clock
+    }
+
+    /// Has the log read for what is not copied yet.
+    private func advanceIncremental() {
+        guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
+        else { return }
+        // Without any full backup they are of no use.
+        guard full.base != nil else { return stopIncremental() }
+        defer { incremental = clock }
+        let lag = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
+        let target =
+            clock.target ?? (
+                core.node.replica.keyspace.appliedIndex,
+                lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
+            )
+        guard clock.last < target.index else {
+            clock.next = now + full.plan.changesInterval
+            return
+        }
+        (clock.target, clock.next) = (target, .never)
+        diskQueue.deliver(.show(token: ChangesClock.token, clock.unread..<target.index.next))
+    }
+
+    /// Some of it was read.
+    func appendEntries(_ entries: [Entry]) {
+        guard var clock = incremental, let target = clock.target, let full = schedule else { return }
+        guard let base = full.base else { return stopIncremental() }
+        var entries = entries[...]
+        if entries.first?.index != clock.unread {
+            // What was gathered before the log was cut is still written.
+            guard !clock.gathered.isEmpty else {
+                return skipIncremental(after: clock.last, "the log was cut")
+            }
+            entries = []
+        }
+        let wasCut = entries.isEmpty
+        if clock.link == nil { clock.link = entries.popFirst().map { ChangesFile.Link($0) } }
+        clock.gathered += entries
+        clock.bytes += entries.reduce(0) { $0 + $1.payload.count + 32 }
+        let isComplete = clock.unread > target.index
+        guard isComplete || wasCut || clock.bytes >= ChangesClock.mostBytes, let link = clock.link,
+            let last = clock.gathered.last
+        else {
+            clock.next = now
+            incremental = clock
+            return
+        }
+        // More entries may have the time of the last one.
+        let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
+        var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
+        if isComplete, let time = target.time { until = max(until, time) }
+        let owner = owner(full)
+        let origin = ChangesFile.Origin(
+            writer: owner.writer, history: owner.history, base: base.id, previous: link)
+        let name = owner.name(.changes(first: clock.last.next.rawValue, last: last.index.rawValue), at: wall)
+        let copy = ChangesCopy(
+            changes: ChangesFile(
+                header: ChangesFile.Header(cluster: roster.cluster, until: until, origin: origin),
+                entries: clock.gathered),
+            name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox)
+        (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
+        (clock.writingSince, clock.writingLink) = (name.time, ChangesFile.Link(last))
+        clock.isUrgent = clock.isUrgent || !isComplete
+        incremental = clock
+        do throws(SystemError) {
+            _ = try startThread(named: "backup copy", owning: copy) { $0.run() }
+        } catch { recordIncremental(upTo: nil, "\(error)") }
+    }
+
+    /// They were copied, or why not: then they are read again.
+    func recordIncremental(upTo last: LogIndex?, _ failure: String?) {
+        guard var clock = incremental, let plan = schedule?.plan else { return }
+        schedule?.changesFailure = failure.map { "the changes since could not be copied: \($0)" }
+        if let failure { report(.warning("no changes in \(plan.place): \(failure)")) }
+        if let last {
+            (clock.last, clock.link) = (last, clock.writingLink)
+        } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
+            return skipIncremental(after: clock.last, "they could not be written")
+        }
+        clock.next = clock.isUrgent && last != nil ? now : now + plan.changesInterval
+        (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
+        incremental = clock
+    }
+
+    /// Gives up the entries after `last`: only a full backup has their effects.
+    private func skipIncremental(after last: LogIndex, _ reason: String) {
+        guard var full = schedule else { return }
+        report(
+            .warning(
+                "the incremental files in \(full.plan.place) have a gap after entry \(last), because "
+                    + "\(reason): they continue after a full backup"))
+        if let base = full.base, base.id.position.index > last {
+            incremental = ChangesClock(after: base.id, at: now)
+            full.changesFailure = nil
+        } else {
+            (incremental, full.hasGap) = (nil, true)
+            full.changesFailure = "the changes since could not be copied: \(reason)"
+            full.due = min(full.due, full.dueSince.instant + full.plan.changesInterval)
+        }
+        schedule = full
+    }
+
+    private func stopIncremental() {
+        incremental = nil
+        schedule?.changesFailure = nil
+    }
+}

@@ -1,0 +1,192 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// A client that is told of a backup, or sent one.
+struct Download {
+    /// So many are under way at most; more are refused.
+    static let limit = 16
+    /// Bytes that are read at a time.
+    static let piece = 128 << 10
+    /// A client with so many bytes unsent gets no more for now.
+    static let unsent = 64 << 10
+
+    let query: BackupQuery
+    let traits: RequestTraits
+    /// What is still to be sent; nil until the answer has begun.
+    var rest: Range<Int>?
+    /// Whether the next piece is being read.
+    var isReading = false
+}
+
+/// Lists backups and sends them to clients, as fast as they read. A backup is a checkpoint that the node
+/// writes anyway.
+final class BackupDownloads: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let backupQueue: Mailbox<BackupCommand>
+    private let responder: Responder
+    private let longPolls: LongPollManager
+    /// Backups on their way.
+    private var active: [RequestHandle: Download] = [:]
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        backupQueue: Mailbox<BackupCommand>, responder: Responder, longPolls: LongPollManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.backupQueue = backupQueue
+        self.responder = responder
+        self.longPolls = longPolls
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in hasReadyDownload ? .zero : .never }
+        scheduler.on(.deliver) { [self] in readNextPieces() }
+        scheduler.onRequestClosed { [self] in remove($0) }
+    }
+
+    var isEmpty: Bool { active.isEmpty }
+
+    func serve(_ query: BackupQuery, _ plan: LocalPlan, on handle: RequestHandle) {
+        switch query {
+        case .list:
+            guard begin(query, plan.traits, on: handle) else { return }
+            backupQueue.deliver(.list(handle))
+        case .fetch(let id?, _):
+            open(LogPosition(index: id.index, term: id.term), query, plan.traits, on: handle)
+        case .make, .fetch(nil, _):
+            let wanted = core.node.replica.keyspace.appliedIndex
+            resume(
+                query, plan, holding: wanted,
+                Waiter(
+                    handle: handle, cause: .backup(query, plan, holding: wanted),
+                    deadline: now + plan.freshness.timeout), isOver: false)
+        }
+    }
+
+    /// Sends a backup with everything up to an entry once there is one.
+    func resume(
+        _ query: BackupQuery, _ plan: LocalPlan, holding wanted: LogIndex, _ waiter: Waiter, isOver: Bool
+    ) {
+        let newest = core.node.replica.checkpoint.position
+        if newest.index >= wanted { return open(newest, query, plan.traits, on: waiter.handle) }
+        guard !isOver else {
+            return responder.reject(
+                waiter.handle, .overloaded, plan.traits, detail: "the snapshot was not written in time")
+        }
+        // One that is being written may hold less.
+        core.node.wantCheckpoint(at: now, wall: wall)
+        longPolls.park(waiter.handle, waiter.cause, until: waiter.deadline, plan.traits)
+    }
+
+    private func begin(
+        _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
+    ) -> Bool {
+        guard active.count < Download.limit else {
+            responder.reject(
+                handle, .overloaded, traits, detail: "\(Download.limit) snapshots are being sent")
+            return false
+        }
+        active[handle] = Download(query: query, traits: traits)
+        return true
+    }
+
+    private func open(
+        _ position: LogPosition, _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
+    ) {
+        guard begin(query, traits, on: handle) else { return }
+        backupQueue.deliver(.open(handle, position))
+    }
+
+    /// The thread that reads backups has something.
+    func handleReport(_ report: BackupReport, onDamage: (CheckpointReport) -> Void) {
+        let handle = report.handle
+        guard let download = active[handle] else { return }
+        let traits = download.traits
+        switch report.content {
+        case .listed(let list):
+            remove(handle)
+            responder.send(
+                handle,
+                responder.nativeAPI.render(backups: list, traits: traits, context: core.responseContext()))
+        case .opened(let backup):
+            guard case .fetch(_, let part) = download.query else {
+                remove(handle)
+                return responder.send(
+                    handle,
+                    responder.nativeAPI.render(made: backup, traits: traits, context: core.responseContext()))
+            }
+            sendHead(backup, part, traits, on: handle)
+        case .piece(let bytes):
+            active[handle]?.isReading = false
+            guard let rest = download.rest, transport.write(handle, bytes) else {
+                return remove(handle)
+            }
+            active[handle]?.rest = rest.dropFirst(bytes.count)
+            if bytes.count == rest.count { end(handle) }
+        case .damaged(let position, let reason):
+            remove(handle)
+            responder.reject(handle, .snapshotNotFound, traits, detail: "that snapshot is damaged: ask again")
+            onDamage(.damaged(position, reason))
+        case .absent:
+            remove(handle)
+            guard download.rest != nil else { return responder.reject(handle, .snapshotNotFound, traits) }
+            // Half a file must not pass for a whole one.
+            transport.close(handle)
+            responder.notifyClosed(handle)
+        }
+    }
+
+    private func sendHead(
+        _ backup: BackupNote, _ part: BackupPart?, _ traits: RequestTraits, on handle: RequestHandle
+    ) {
+        var (head, bytes) = responder.nativeAPI.head(
+            of: backup, part, traits: traits, context: core.responseContext())
+        guard !bytes.isEmpty else {
+            remove(handle)
+            return responder.send(handle, head)
+        }
+        responder.recordResponse(on: handle, head)
+        responder.addHeaders(to: &head, for: handle)
+        guard transport.beginStream(handle, head, length: bytes.count) else {
+            return remove(handle)
+        }
+        if traits.flags.contains(.isHead) { return end(handle) }
+        active[handle]?.rest = bytes
+    }
+
+    private func end(_ handle: RequestHandle) {
+        remove(handle)
+        transport.endStream(handle)
+    }
+
+    private func remove(_ handle: RequestHandle) {
+        if active.removeValue(forKey: handle) != nil { backupQueue.deliver(.close(handle)) }
+    }
+
+    /// Has the next pieces read for those who have taken most of the last one.
+    private func readNextPieces() {
+        for (handle, download) in active where wantsPiece(handle, download) {
+            guard let rest = download.rest else { continue }
+            active[handle]?.isReading = true
+            backupQueue.deliver(.read(handle, rest.prefix(Download.piece)))
+        }
+    }
+
+    /// Whether a backup could go on at once.
+    private var hasReadyDownload: Bool { !active.isEmpty && active.contains { wantsPiece($0.key, $0.value) } }
+
+    private func wantsPiece(_ handle: RequestHandle, _ download: Download) -> Bool {
+        download.rest != nil && !download.isReading
+            && transport.outputCount(of: handle) < Download.unsent
+    }
+}

@@ -1,0 +1,54 @@
+import HTTP
+import HTTPServer
+import Primitives
+
+/// Carries responses to clients, by request. Calls with the handle of a finished request have no effect.
+///
+/// The methods of `HTTPServer` with the same names document the details.
+protocol ClientTransport: AnyObject {
+    func respond(to handle: RequestHandle, _ response: Response)
+    /// Returns false if the client is gone.
+    func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool
+    /// Returns false if the client is gone or too much output is buffered for it.
+    func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool
+    func endStream(_ handle: RequestHandle, _ last: [UInt8])
+    /// Aborts the response. The close hooks do not run: see ``Responder/notifyClosed(_:)``.
+    func close(_ handle: RequestHandle)
+
+    /// Whether the client still waits for the response, or for the rest of it.
+    func isWaiting(_ handle: RequestHandle) -> Bool
+    func isStreaming(_ handle: RequestHandle) -> Bool
+    func visitor(of handle: RequestHandle) -> Visitor
+
+    /// Unsent bytes of all responses.
+    var bufferedOutput: Int { get }
+    func outputCount(of handle: RequestHandle) -> Int
+    func reportDrain(of handle: RequestHandle)
+    func limitUnsent(_ handle: RequestHandle, to bytes: Int32)
+    func dropReaders(stalledFor duration: Instant.Span)
+
+    func watch(_ handle: RequestHandle, _ isWatched: Bool)
+    func beginLongPoll(on handle: RequestHandle)
+    func expectLife(of handle: RequestHandle, within timeout: Instant.Span)
+    func silence(of handle: RequestHandle) -> Instant.Span
+}
+
+extension ClientTransport {
+    func beginStream(_ handle: RequestHandle, _ head: Response, length: Int? = nil) -> Bool {
+        beginStream(handle, head, length: length, isFinite: false)
+    }
+
+    func endStream(_ handle: RequestHandle) { endStream(handle, []) }
+    func watch(_ handle: RequestHandle) { watch(handle, true) }
+}
+
+/// Counts connections and bytes by account, for rate limits.
+protocol ConnectionAccounting: AnyObject {
+    var accounts: [HTTPServer.Account] { get }
+    func connection(of handle: RequestHandle) -> ConnectionID?
+    /// Whether a request is in flight on the connection.
+    func isBusy(_ connection: ConnectionID) -> Bool
+    func account(_ number: Int) -> HTTPServer.Account
+    func account(of connection: ConnectionID) -> Int
+    func assign(_ connection: ConnectionID, to account: Int)
+}

@@ -1,0 +1,179 @@
+import Consensus
+import HTTP
+import HTTPServer
+import Platform
+import Primitives
+
+/// Owns the HTTP server, and translates between its connections and request handles.
+final class HTTPTransport: EnvironmentAccess {
+    enum Event {
+        case request(RequestHandle, Request)
+        case closed(RequestHandle)
+        case drained(RequestHandle)
+    }
+
+    let environment: NodeEnvironment
+    private var server: HTTPServer
+    private var inbound: [Inbound]
+    private var handles = RequestHandleTable()
+
+    /// `inbound` holds what arrived before the loop started.
+    init(environment: NodeEnvironment, server: consuming HTTPServer, inbound: [Inbound]) {
+        self.environment = environment
+        self.server = server
+        self.inbound = inbound
+    }
+
+    // MARK: Turns
+
+    var deadline: Instant {
+        // What an answer or a flush has surfaced is for the next turn.
+        inbound.isEmpty ? server.deadline : .zero
+    }
+
+    /// Handles a poller event. Returns false if it is not the server's.
+    func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
+        guard server.owns(event.token) else { return false }
+        server.handle(event, at: now, on: poller, into: &inbound)
+        return true
+    }
+
+    func decrypt() { server.decrypt(into: &inbound) }
+
+    func expire(on poller: borrowing Poller) {
+        if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
+    }
+
+    func forEachEvent(_ body: (Event) -> Void) {
+        var index = 0
+        // Answering a request may bring the next pipelined one into the inbox.
+        while index < inbound.count {
+            let event = inbound[index]
+            index += 1
+            switch event {
+            case .request(let connection, let request): body(.request(handles.open(on: connection), request))
+            case .closed(let connection):
+                if let handle = handles.latestHandle(on: connection) { body(.closed(handle)) }
+            case .drained(let connection):
+                if let handle = handles.latestHandle(on: connection) { body(.drained(handle)) }
+            }
+        }
+        inbound.removeAll(keepingCapacity: true)
+    }
+
+    func flush(on poller: borrowing Poller) { server.flush(at: now, on: poller, into: &inbound) }
+
+    // MARK: Statistics and shutdown
+
+    var counters: HTTPServer.Counters { server.counters }
+    var openConnections: Int { server.openConnections }
+    var maxConnections: Int { server.maxConnections }
+    var isQuiet: Bool { server.isQuiet }
+
+    func finishConnections() { server.finishConnections(at: now) }
+    func dropNewConnections() { server.dropNewcomers() }
+
+    // MARK: Requests whose bodies are still arriving, and which have no handle yet
+
+    func takeLargeBodies() -> [ConnectionID] { server.hasLargeBodies ? server.takeLargeBodies() : [] }
+    func arrivingHead(on connection: ConnectionID) -> Request? { server.arriving(on: connection) }
+    func visitor(on connection: ConnectionID) -> Visitor { server.visitor(of: connection) }
+
+    func rejectArriving(on connection: ConnectionID, _ response: Response) {
+        server.refuseArriving(on: connection, response, at: now)
+    }
+}
+
+extension HTTPTransport: ClientTransport {
+    func respond(to handle: RequestHandle, _ response: Response) {
+        guard let connection = handles.finish(handle) else { return }
+        server.respond(to: connection, response, at: now, into: &inbound)
+    }
+
+    func endStream(_ handle: RequestHandle, _ last: [UInt8]) {
+        guard let connection = handles.finish(handle) else { return }
+        server.endStream(connection, last, at: now, into: &inbound)
+    }
+
+    func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
+        guard let connection = handles.openConnection(of: handle) else { return false }
+        return server.beginStream(connection, head, length: length, isFinite: isFinite, at: now)
+    }
+
+    func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
+        guard let connection = handles.openConnection(of: handle) else { return false }
+        return server.write(connection, bytes, at: now)
+    }
+
+    func close(_ handle: RequestHandle) {
+        guard let connection = handles.openConnection(of: handle) else { return }
+        server.close(connection)
+    }
+
+    func isWaiting(_ handle: RequestHandle) -> Bool {
+        guard let connection = handles.openConnection(of: handle) else { return false }
+        return server.isWaiting(connection)
+    }
+
+    func isStreaming(_ handle: RequestHandle) -> Bool {
+        guard let connection = handles.openConnection(of: handle) else { return false }
+        return server.isStreaming(connection)
+    }
+
+    func visitor(of handle: RequestHandle) -> Visitor {
+        guard let connection = handles.connection(of: handle) else { return Visitor() }
+        return server.visitor(of: connection)
+    }
+
+    var bufferedOutput: Int { server.bufferedOutput }
+
+    func outputCount(of handle: RequestHandle) -> Int {
+        guard let connection = handles.connection(of: handle) else { return 0 }
+        return server.outputCount(of: connection)
+    }
+
+    func reportDrain(of handle: RequestHandle) {
+        guard let connection = handles.connection(of: handle) else { return }
+        server.reportDrain(of: connection)
+    }
+
+    func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {
+        guard let connection = handles.openConnection(of: handle) else { return }
+        server.limitUnsent(connection, to: bytes)
+    }
+
+    func dropReaders(stalledFor duration: Instant.Span) {
+        server.dropReaders(stalledFor: duration, at: now, into: &inbound)
+    }
+
+    func watch(_ handle: RequestHandle, _ isWatched: Bool) {
+        guard let connection = handles.connection(of: handle) else { return }
+        server.watch(connection, isWatched)
+    }
+
+    func beginLongPoll(on handle: RequestHandle) {
+        guard let connection = handles.openConnection(of: handle) else { return }
+        server.beginLongPoll(on: connection)
+    }
+
+    func expectLife(of handle: RequestHandle, within timeout: Instant.Span) {
+        guard let connection = handles.openConnection(of: handle) else { return }
+        server.expectLife(of: connection, within: timeout)
+    }
+
+    func silence(of handle: RequestHandle) -> Instant.Span {
+        guard let connection = handles.connection(of: handle) else { return .zero }
+        return server.silence(of: connection)
+    }
+
+}
+
+extension HTTPTransport: ConnectionAccounting {
+    var accounts: [HTTPServer.Account] { server.accounts }
+
+    func connection(of handle: RequestHandle) -> ConnectionID? { handles.connection(of: handle) }
+    func isBusy(_ connection: ConnectionID) -> Bool { server.isWaiting(connection) }
+    func account(_ number: Int) -> HTTPServer.Account { server.account(number) }
+    func account(of connection: ConnectionID) -> Int { server.account(of: connection) }
+    func assign(_ connection: ConnectionID, to account: Int) { server.assign(connection, to: account) }
+}

@@ -1,0 +1,157 @@
+import API
+import Clocks
+import Consensus
+import HTTP
+import JSON
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import Watches
+
+/// The one path by which responses reach clients. It counts, audits and traces each of them.
+final class Responder: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let metrics: NodeMetrics
+    private let doctor: Doctor
+    private let quorum: QuorumMonitor
+    private let tracer: RequestTracer
+    private let clocks: ClockService
+    private let buffers: ResponseBuffers
+    private let auditor: AuditRecorder
+    /// Plans requests, and renders reads, writes and errors.
+    private(set) var api: any ClientAPI
+    /// Renders the resources that only the native API has.
+    private(set) var nativeAPI: NativeAPI
+    /// Runs the close hooks of all components.
+    private var onClosed: (RequestHandle) -> Void = { _ in }
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, metrics: NodeMetrics, doctor: Doctor, quorum: QuorumMonitor,
+        tracer: RequestTracer, clocks: ClockService, buffers: ResponseBuffers, auditor: AuditRecorder,
+        nativeAPI: NativeAPI
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.metrics = metrics
+        self.doctor = doctor
+        self.quorum = quorum
+        self.tracer = tracer
+        self.clocks = clocks
+        self.buffers = buffers
+        self.auditor = auditor
+        self.nativeAPI = nativeAPI
+        api = nativeAPI
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        onClosed = { [unowned scheduler] in scheduler.requestClosed($0) }
+    }
+
+    func updateMemberNames() {
+        nativeAPI.follow(members: roster.members.map(\.name))
+        api = nativeAPI
+    }
+
+    /// Makes every component drop its state for a request that was aborted, or whose client is gone.
+    func notifyClosed(_ handle: RequestHandle) { onClosed(handle) }
+
+    /// A request is answered, or its answer begins.
+    func recordResponse(on handle: RequestHandle, _ response: borrowing Response) {
+        if let request = inFlight.end(handle) { recordResponse(to: request, response) }
+    }
+
+    func recordResponse(to request: RequestUnderWay, _ response: borrowing Response) {
+        metrics.answered(request, response.status, at: now)
+        auditor.recordResponse(to: request, response)
+    }
+
+    /// Adds to an answer what its request has asked to be told of this node as a process.
+    func addHeaders(to response: inout Response, for handle: RequestHandle) {
+        if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: nativeAPI) }
+        if let time = clocks.takeResponseTime(for: handle) { nativeAPI.add(time, to: &response) }
+    }
+
+    func send(_ handle: RequestHandle, _ response: consuming Response) {
+        if response.body.count > ResponseBuffers.largeOutputInKernel {
+            if response.body.count > LongBody.least { return sendInParts(handle, response) }
+            transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
+        }
+        recordResponse(on: handle, response)
+        addHeaders(to: &response, for: handle)
+        transport.respond(to: handle, response)
+    }
+
+    func reject(
+        _ handle: RequestHandle, _ code: ProblemCode, _ traits: RequestTraits, detail: String? = nil,
+        requestID: RequestID? = nil, lag: Int64? = nil, explanation: AnswerContext.Explanation? = nil,
+        isExpected: Bool = false
+    ) {
+        // That there is no leader is an answer to the question who leads.
+        if !isExpected { doctor.refused(code, at: now) }
+        var context = core.responseContext()
+        context.requestID = requestID
+        context.lagMilliseconds = lag
+        context.explanation = explanation
+        let detail = detail ?? quorum.detail(for: code)
+        send(handle, api.problem(code, detail: detail, traits: traits, context: context))
+    }
+
+    /// Whether a request may go on here; else it was answered with a redirect or a refusal.
+    func mayServeLocally(
+        _ routing: Routing, _ target: [UInt8], _ traits: RequestTraits, on handle: RequestHandle
+    ) -> Bool {
+        if core.node.isRemoved {
+            reject(
+                handle, .noLeader, traits,
+                detail: "this node \(PeerValidator.removalMessage): ask another one")
+            return false
+        }
+        guard routing != .forward, core.node.replica.raft.role != .leader else { return true }
+        if core.leaderHint == nil {
+            reject(handle, .noLeader, traits)
+        } else if routing == .never {
+            reject(handle, .notLeader, traits)
+        } else {
+            send(handle, api.redirect(target: target, traits: traits, context: core.responseContext()))
+        }
+        return false
+    }
+
+    /// Begins an answer whose body comes in parts.
+    func sendInParts(
+        _ handle: RequestHandle, _ head: consuming Response, length: Int? = nil, _ body: LongBody.Source
+    ) {
+        recordResponse(on: handle, head)
+        addHeaders(to: &head, for: handle)
+        transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
+        if transport.beginStream(handle, head, length: length, isFinite: true) {
+            buffers.add(body, for: handle)
+        }
+    }
+
+    /// Sends a long body that is there already: in parts too, for to copy all of it at once takes long.
+    func sendInParts(_ handle: RequestHandle, _ response: consuming Response) {
+        let body = response.body
+        response.body = []
+        sendInParts(handle, response, length: body.count, .bytes(body, given: 0))
+    }
+
+    func rejectPeer(_ handle: RequestHandle, _ code: ProblemCode, _ detail: String) {
+        let response = api.problem(code, detail: detail, context: core.responseContext())
+        transport.respond(to: handle, response)
+    }
+
+    /// Sends the gate's response, which reveals nothing about the cluster.
+    func rejectUnprovenPeer(on handle: RequestHandle) {
+        let response = api.problem(.unprovenPeer, context: AnswerContext(revision: .zero))
+        transport.respond(to: handle, response)
+    }
+}

@@ -1,0 +1,107 @@
+/// Builds all components, layer by layer, and registers them.
+///
+/// A component retains only components of earlier layers. The few calls in the other direction go through
+/// closures that capture `unowned`, so everything is released with the loop.
+struct NodeComponents {
+    let services: RequestServices
+    let hostedReplica: HostedReplica
+    let operations: OperationsComponents
+    let cluster: ClusterComponents
+    let shutdown: ShutdownCoordinator
+    let queries: NodeQueryHandler
+    let requestRouter: RequestRouter
+    let resumer: RequestResumer
+    let inputRouter: InputRouter
+    let effectRouter: EffectRouter
+
+    init(core: ReplicaCore, process: ProcessResources, scheduler: TurnScheduler) {
+        services = RequestServices(
+            core: core, transport: process.http, accounting: process.http, gate: process.gate,
+            datagrams: process.datagrams, auditFile: process.auditFile, processID: process.processID)
+        let network = NetworkComponents(services: services, process: process)
+        let replica = HostedReplica(services: services, network: network, process: process)
+        hostedReplica = replica
+        let auth = AuthComponents(services: services, replica: replica, process: process)
+        operations = OperationsComponents(
+            services: services, network: network, replica: replica, process: process)
+        let messaging = MessagingComponents(
+            services: services, network: network, replica: replica, operations: operations, process: process)
+        cluster = ClusterComponents(
+            services: services, network: network, replica: replica, auth: auth, operations: operations,
+            process: process)
+        shutdown = ShutdownCoordinator(
+            environment: services.environment, core: services.core, http: process.http,
+            buffers: services.buffers, responder: services.responder, participants: messaging.participants,
+            downloads: operations.downloads, gossip: cluster.gossip, hostedReplica: hostedReplica)
+        queries = NodeQueryHandler(
+            environment: services.environment, core: services.core, waiters: services.waiters,
+            trail: services.trail, datagrams: process.datagrams, diskQueue: process.diskQueue,
+            quorum: services.quorum, clocks: services.clocks, responder: services.responder,
+            longPolls: replica.longPolls, directory: messaging.directory, inboxReader: messaging.inboxReader,
+            participants: messaging.participants, consistency: operations.consistency,
+            statusReporter: operations.statusReporter, downloads: operations.downloads,
+            diagnostics: operations.diagnostics, exporter: operations.exporter)
+        requestRouter = RequestRouter(
+            environment: services.environment, core: services.core, transport: services.transport,
+            inFlight: services.inFlight, callers: services.callers, gate: process.gate,
+            tracer: services.tracer, clocks: services.clocks, responder: services.responder,
+            permissions: services.permissions, rateLimits: services.rateLimits, reads: replica.reads,
+            imports: replica.imports, writes: replica.writes, leadership: replica.leadership,
+            transitions: replica.transitions, authenticator: auth.authenticator, issuer: auth.issuer,
+            auditEndpoint: auth.auditEndpoint, messageSender: messaging.messageSender,
+            events: messaging.events, serviceState: operations.serviceState,
+            faultEndpoint: operations.faultEndpoint, peerRouter: cluster.peerRouter, queries: queries)
+        resumer = RequestResumer(
+            environment: services.environment, callers: services.callers, responder: services.responder,
+            reads: replica.reads, coordination: replica.coordination, leadership: replica.leadership,
+            authenticator: auth.authenticator, largeBodies: auth.largeBodies,
+            messageSender: messaging.messageSender, globalSnapshots: messaging.globalSnapshots,
+            downloads: operations.downloads, queries: queries)
+        inputRouter = InputRouter(
+            environment: services.environment, core: services.core, metrics: services.metrics,
+            doctor: services.doctor, waiters: services.waiters, gate: process.gate,
+            datagrams: process.datagrams, serverSecrets: process.serverSecrets, explainer: services.explainer,
+            reads: replica.reads, authenticator: auth.authenticator, issuer: auth.issuer,
+            resources: operations.resources, backups: operations.backups, downloads: operations.downloads,
+            snapshots: cluster.snapshots, discovery: cluster.discovery, peerRouter: cluster.peerRouter,
+            queries: queries)
+        effectRouter = EffectRouter(
+            environment: services.environment, core: services.core, metrics: services.metrics,
+            inboxes: services.inboxes, outbox: services.outbox, peerChannel: process.peerChannel,
+            diskQueue: process.diskQueue, checkpointQueue: process.checkpointQueue, tracer: services.tracer,
+            explainer: services.explainer, peerSender: network.peerSender, directory: messaging.directory,
+            snapshotRecorder: messaging.snapshotRecorder, receiver: messaging.receiver,
+            participants: messaging.participants, resources: operations.resources,
+            consistency: operations.consistency, snapshots: cluster.snapshots, hostedReplica: hostedReplica,
+            resumer: resumer)
+
+        replica.longPolls.onDue = { [unowned resumer] in resumer.resume($0, isOver: $1) }
+        auth.authenticator.onAuthorized = { [unowned requestRouter] in
+            requestRouter.dispatch($0.plan, of: $0.request, on: $1)
+        }
+        for component in registrationOrder(network, auth, messaging) { component?.register(with: scheduler) }
+    }
+
+    /// Hooks of the same phase run in this order, and so do the close hooks.
+    private func registrationOrder(
+        _ network: NetworkComponents, _ auth: AuthComponents, _ messaging: MessagingComponents
+    ) -> [(any LoopComponent)?] {
+        let replica = hostedReplica
+        return [
+            services.responder, replica, effectRouter,
+            // Diagnostics sample after gossip has woken, and before it publishes.
+            operations.resources, operations.diagnostics, operations.collector, cluster.gossip,
+            services.auditor, auth.largeBodies, replica.imports,
+            messaging.receiver, replica.holds, network.injector, replica.voteCheck, operations.consistency,
+            network.formatLevels, cluster.membership, operations.backups,
+            // After membership, and before anything that delivers data to a client.
+            auth.reauthorizer,
+            cluster.peerAuth, operations.serviceState, messaging.snapshotRecorder, services.explainer,
+            cluster.discovery, replica.membershipWaits, shutdown, services.clocks,
+            replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
+            replica.watches, replica.streamer, replica.reaper,
+            // After the holds, whose release checks the caller's permissions.
+            services.tracer, services.permissions, cluster.peerConnections,
+        ]
+    }
+}

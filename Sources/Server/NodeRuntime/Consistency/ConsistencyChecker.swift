@@ -1,0 +1,190 @@
+import API
+import Clocks
+import Consensus
+import Diagnostics
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+
+/// Runs the hashing threads that compare the replicas' states, and serves `GET /verify`.
+final class ConsistencyChecker: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let mailbox: Mailbox<NodeInput>
+    private let responder: Responder
+    private let formatLevels: FormatLevelManager
+    private let serviceState: OutOfServiceHandler
+    /// More requests for `/verify` are rejected.
+    private static let maxRequests = 64
+    /// How long such a request waits while the node is not current with a leader.
+    private static let leaderTimeout = Instant.Span.seconds(3)
+
+    /// A client that waits for the first result of a round later than `after`.
+    private struct Request {
+        let handle: RequestHandle
+        let traits: RequestTraits
+        let after: DigestRound
+        let deadline: Instant
+        var leaderDeadline: Instant
+    }
+
+    private var job: DigestJob?
+    private var waiting: [Request] = []
+    private var deadline = Instant.never
+    /// Whether the log has a line on the present mismatch.
+    private var hasLoggedMismatch = false
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        mailbox: Mailbox<NodeInput>, responder: Responder, formatLevels: FormatLevelManager,
+        serviceState: OutOfServiceHandler
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.mailbox = mailbox
+        self.responder = responder
+        self.formatLevels = formatLevels
+        self.serviceState = serviceState
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in deadline }
+        scheduler.on(.timers) { [self] in if deadline <= now { expireRequests() } }
+    }
+
+    func perform(_ effect: ConsistencyEffect) {
+        job.take()?.cancel()
+        switch effect {
+        case .hash(let keyspace, let round):
+            do throws(SystemError) {
+                job = try DigestJob(
+                    keyspace, round: round, budget: environment.memoryBudget, reports: mailbox)
+            } catch {
+                report(.warning("the state can't be hashed: \(error)"))
+                _ = mailbox.post(.hashed(round, nil))
+            }
+        case .cancel: break
+        case .compared(let comparison): finish(comparison)
+        }
+    }
+
+    private func finish(_ comparison: DigestComparison) {
+        serviceState.writeMarker()
+        let verification = Verification(comparison) { name(of: $0) }
+        if comparison.hasMismatch, comparison.majority != nil || !hasLoggedMismatch {
+            report(.warning("the replicas' states differ: \(verification.detail)"))
+        }
+        hasLoggedMismatch = core.node.consistency.undecided != nil
+        let served = waiting.filter { $0.after < comparison.round }
+        waiting.removeAll { $0.after < comparison.round }
+        for request in served {
+            responder.send(
+                request.handle,
+                responder.nativeAPI.render(
+                    verification, traits: request.traits, context: core.responseContext()))
+        }
+    }
+
+    /// Handles `GET /verify`.
+    func verify(_ plan: LocalPlan, on handle: RequestHandle) {
+        guard !core.node.isRemoved else {
+            return responder.reject(
+                handle, .noLeader, plan.traits,
+                detail: "this node \(PeerValidator.removalMessage): ask another one")
+        }
+        // A node that has not caught up may not know the cluster's level yet.
+        guard core.node.canCompareStates || core.node.replica.currentAsOf == nil else {
+            return rejectForLevel(handle, plan.traits)
+        }
+        guard waiting.count < Self.maxRequests else {
+            return responder.reject(
+                handle, .overloaded, plan.traits, detail: "too many verifications are waiting")
+        }
+        waiting.append(
+            .init(
+                handle: handle, traits: plan.traits, after: core.node.requestComparison(),
+                deadline: now + plan.freshness.timeout, leaderDeadline: now + Self.leaderTimeout
+            ))
+        deadline = min(deadline, now + .milliseconds(100))
+    }
+
+    private func rejectForLevel(_ handle: RequestHandle, _ traits: RequestTraits) {
+        let waitsFor = formatLevels.blockingMembers.joined(separator: ", ")
+        let detail =
+            "replicas compare their states from format level \(FormatLevel.stateDigests) on, and the cluster "
+            + "is at level \(core.node.replica.keyspace.agreedLevel)"
+            + (waitsFor.isEmpty ? "; try again" : ": upgrade \(waitsFor), or start without --max-level")
+        responder.reject(handle, .upgradeUnfinished, traits, detail: detail)
+    }
+
+    /// Ends the requests that can't be served.
+    private func expireRequests() {
+        deadline = .never
+        let open = waiting.filter { transport.isWaiting($0.handle) }
+        waiting = []
+        let isCurrent = core.leaderHint != nil && core.lagMilliseconds.map { $0 < 1_000 } == true
+        for var request in open {
+            if isCurrent { request.leaderDeadline = now + Self.leaderTimeout }
+            if environment.isDraining {
+                responder.reject(request.handle, .shuttingDown, request.traits)
+            } else if !core.node.canCompareStates, core.node.replica.currentAsOf != nil {
+                rejectForLevel(request.handle, request.traits)
+            } else if now >= request.leaderDeadline {
+                let detail = core.leaderHint == nil ? nil : "this node has not caught up with a leader"
+                responder.reject(request.handle, .noLeader, request.traits, detail: detail)
+            } else if now >= request.deadline {
+                let detail = "the comparison did not finish in time: allow a longer timeout"
+                responder.reject(request.handle, .overloaded, request.traits, detail: detail)
+            } else {
+                waiting.append(request)
+                deadline = now + .milliseconds(100)
+            }
+        }
+    }
+
+    /// The figures for the doctor and the metrics.
+    var stats: ConsistencyFigures {
+        let state = core.node.consistency
+        var stats = ConsistencyFigures()
+        if let mismatch = state.undecided {
+            stats.mismatchIndex = mismatch.round.index
+            stats.digests = mismatch.reports.compactMap { report in
+                report.countedDigest.map { (name(of: report.node), $0) }
+            }
+        }
+        if core.node.canCompareStates, !roster.peers.isEmpty, !core.node.isRemoved, core.outOfService == nil {
+            stats.age = now - (state.comparedAt ?? environment.startedAt)
+        }
+        return stats
+    }
+}
+
+extension Verification {
+    init(_ comparison: DigestComparison, name: (NodeID) -> String) {
+        let members = comparison.reports.map { report in
+            var index: LogIndex?
+            var status: Status
+            switch report.status {
+            case .unreachable: status = .unreachable
+            case .behind(let applied): (status, index) = (.behind, applied)
+            case .hashing, .missed, .aborted: status = .skipped
+            case .digest(let digest):
+                index = comparison.round.index
+                if let majority = comparison.majority {
+                    status = digest == majority ? .agrees : .diverged
+                } else {
+                    status = comparison.hasMismatch ? .undecided : .agrees
+                }
+            }
+            if report.isOutOfService { status = .outOfService }
+            return Member(name: name(report.node), status: status, index: index, digest: report.digest)
+        }
+        self.init(index: comparison.round.index, members: members)
+    }
+}

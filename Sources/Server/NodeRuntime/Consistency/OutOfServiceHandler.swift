@@ -1,0 +1,173 @@
+import API
+import Consensus
+import Diagnostics
+import HTTP
+import NodeCore
+import Primitives
+import WAL
+
+extension Plan {
+    /// Whether the request is about the node rather than about the replicated data.
+    var isDiagnostic: Bool {
+        switch self {
+        case .answer, .transitions, .audit, .fault: true
+        // Checked again once the body is parsed.
+        case .deferred(let route): ["/faults", "/clock"].contains { route.entry.pattern.hasPrefix($0) }
+        case .local(let plan):
+            switch plan.view {
+            case .doctor, .metrics, .probe, .health, .cluster, .members, .member, .leader, .raft, .raftLog,
+                .transitions, .state, .gossip, .detector, .clock, .verify:
+                true
+            default: false
+            }
+        default: false
+        }
+    }
+}
+
+extension OutOfService {
+    /// The reason and the advice in one line.
+    func message(node: String) -> String { "\(node) is out of service: \(reason); \(advice)" }
+}
+
+/// Takes effect after `Node.takeOutOfService`, whatever the reason: rejects client requests, ends those in
+/// flight, fails `/readyz`, and keeps serving diagnostics.
+final class OutOfServiceHandler: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let doctor: Doctor
+    private let streams: Streams
+    private let responder: Responder
+    private let validator: PeerValidator
+    private let reaper: StaleClientReaper
+    /// Whether the data directory has the marker of a node that is out of service.
+    private var isMarked = false
+    private var hasLoggedMarkerFailure = false
+    private var markerRetry = Instant.never
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, doctor: Doctor, streams: Streams, responder: Responder,
+        validator: PeerValidator, reaper: StaleClientReaper
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.doctor = doctor
+        self.streams = streams
+        self.responder = responder
+        self.validator = validator
+        self.reaper = reaper
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in markerRetry }
+        scheduler.on(.afterEffects) { [self] in
+            if markerRetry <= now {
+                markerRetry = .never
+                writeMarker()
+            }
+            if let reason = core.node.outOfService {
+                stayOutOfService(reason)
+            } else if core.outOfService != nil {
+                returnToService()
+            }
+        }
+    }
+
+    /// Rejects a request unless the node is in service or the request is diagnostic. Returns whether it did.
+    func rejects(_ plan: borrowing Plan, on handle: RequestHandle) -> Bool {
+        guard let outOfService = core.outOfService, !plan.isDiagnostic else { return false }
+        reject(handle, .outOfService, outOfService)
+        return true
+    }
+
+    /// Called at the end of each turn while the node is out of service.
+    private func stayOutOfService(_ reason: OutOfService) {
+        guard core.outOfService == nil else { return }
+        core.outOfService = reason
+        writeMarker()
+        doctor.diagnosis = nil
+        report(.warning(reason.message(node: configuration.name)))
+        endClientRequests(reason)
+    }
+
+    /// Keeps a node out of service that was so before its restart. Called before the first turn.
+    func restore() throws(StartError) {
+        let reason: OutOfService?
+        do throws(DiskError) {
+            reason = try OutOfServiceMarker.read(from: configuration.dataDirectory, on: PosixDisk())
+        } catch {
+            throw .failure("the data directory can't be read: \(error)")
+        }
+        guard let reason else { return }
+        isMarked = true
+        core.node.takeOutOfService(reason, at: now, wall: wall)
+        stayOutOfService(reason)
+    }
+
+    /// Records the reason in the data directory, or tries again a second later.
+    func writeMarker() {
+        guard !isMarked, let reason = core.node.outOfService else { return }
+        do throws(DiskError) {
+            isMarked = try OutOfServiceMarker.write(
+                reason, to: configuration.dataDirectory, on: PosixDisk())
+        } catch {
+            markerRetry = min(markerRetry, now + .seconds(1))
+            guard !hasLoggedMarkerFailure else { return }
+            hasLoggedMarkerFailure = true
+            report(.warning("the data directory can't record yet that the node is out of service: \(error)"))
+        }
+    }
+
+    /// The reason has ended by itself.
+    private func returnToService() {
+        core.outOfService = nil
+        doctor.diagnosis = nil
+        report(.notice("this node is in service again"))
+    }
+
+    private func endClientRequests(_ reason: OutOfService) {
+        // Streams get a last line that sends the client to another node.
+        reaper.endStaleClients()
+        for (handle, request) in inFlight.all where transport.isWaiting(handle) {
+            if !request.hasEnded {
+                reject(handle, request.asked.isChange ? .outcomeUnknown : .outOfService, reason)
+            } else if streams.has(handle) {
+                transport.endStream(handle)
+            } else {
+                // A partial body must not pass for a whole one.
+                transport.close(handle)
+            }
+            responder.notifyClosed(handle)
+        }
+    }
+
+    /// Closes the connection too, so that a load balancer picks another node and no late result is sent.
+    private func reject(_ handle: RequestHandle, _ code: ProblemCode, _ reason: OutOfService) {
+        var response = responder.api.problem(
+            code, detail: reason.message(node: configuration.name), context: core.responseContext())
+        response.closes = true
+        responder.send(handle, response)
+    }
+
+    /// The check of `/readyz` and `/health`.
+    var readinessCheck: NodeStatus.Check {
+        .init(
+            name: "service", probes: [.readyz], isPassing: core.outOfService == nil,
+            reason: core.outOfService?.message(node: configuration.name) ?? "it is in service")
+    }
+
+    /// The doctor's view of it.
+    var stats: [any Judged] {
+        guard let outOfService = core.outOfService else { return validator.foreignCallerStats }
+        return [
+            OutOfServiceFigures(
+                code: outOfService.code, reason: outOfService.reason, advice: outOfService.advice,
+                directory: configuration.dataDirectory)
+        ]
+    }
+}

@@ -1,0 +1,100 @@
+import API
+import Clocks
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import Wire
+
+/// Keeps the process's logical clocks, and corrects the wall clock when the cluster finds it wrong.
+final class ClockService: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let datagrams: Datagrams
+    /// What this node, as a process, knows of the order of events.
+    private var logical: ProcessClocks
+    /// What time it is.
+    let wallClock = ClockWatch()
+    /// The requests under way that carried a time.
+    private var timestamped: Set<RequestHandle> = []
+
+    init(environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams) {
+        self.environment = environment
+        self.core = core
+        self.datagrams = datagrams
+        logical = ProcessClocks(name: environment.configuration.name)
+        // The first event is the start.
+        tick()
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.afterEffects) { [self] in
+            for (origin, stamp) in datagrams.events.takeArrived() { observe(stamp, from: origin) }
+        }
+        scheduler.onRequestClosed { [self] in timestamped.remove($0) }
+    }
+
+    /// Sets the environment's wall-clock times at the start of a turn.
+    func updateWallTime() {
+        environment.wall = wallClock.civilTime(at: now, datagrams.probes)
+        environment.logTime = wallClock.logTime(
+            wall, after: core.node.replica.keyspace.lastTime, at: now, datagrams.probes)
+    }
+
+    var stamp: Stamp { logical.stamp }
+
+    func tick() { logical.tick(at: wall) }
+    func departure() -> HybridTime { logical.departure(at: wall) }
+    func observe(_ stamp: Stamp) throws(ClockError) { try logical.observe(stamp, at: wall) }
+
+    /// Merges a peer's stamp, or records that the peer's clock is wrong.
+    func observe(_ stamp: Stamp, from peer: NodeID) {
+        do throws(ClockError) {
+            try observe(stamp)
+        } catch {
+            wallClock.refuse(error, of: name(of: peer), at: now)
+        }
+    }
+
+    /// Merges the time that a request carries. Its response will carry this node's time.
+    func observe(_ time: HybridTime, on handle: RequestHandle) throws(ClockError) {
+        try observe(Stamp(hybrid: time))
+        timestamped.insert(handle)
+    }
+
+    /// The time for the response to a request that carried one.
+    func takeResponseTime(for handle: RequestHandle) -> HybridTime? {
+        guard !timestamped.isEmpty, timestamped.remove(handle) != nil else { return nil }
+        tick()
+        return logical.hybrid
+    }
+
+    func status(after query: ClockQuestion) -> ClockStatus {
+        var rejection: ClockError?
+        switch query {
+        case .read, .now, .skew: break
+        case .tick: tick()
+        case .observe(let stamp):
+            do { try observe(stamp) } catch { rejection = error }
+        }
+        var status = ClockStatus(
+            wall: Clock.wallTime(), monotonic: now, errorBound: Clock.errorBound(), stamp: stamp)
+        status.correction = wallClock.correction
+        status.refusal = rejection
+        datagrams.addOffsets(to: &status, roster)
+        return status
+    }
+
+    /// Takes over the time that a peer's batch carries, or counts that it can't be right. What the batch says
+    /// is taken either way: nothing that is agreed on depends on clocks.
+    func observeClock(of envelope: Envelope) {
+        guard let time = envelope.clock else { return }
+        do throws(ClockError) {
+            try logical.follow(time, at: wall)
+        } catch {
+            wallClock.refuse(error, of: name(of: envelope.from), at: now)
+        }
+    }
+}

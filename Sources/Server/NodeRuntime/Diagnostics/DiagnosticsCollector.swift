@@ -1,0 +1,198 @@
+import API
+import Consensus
+import Diagnostics
+import FaultInjection
+import Gossip
+import HTTP
+import JSON
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import WatchProtocol
+import Watches
+
+/// Gathers the measurements that `parley doctor` evaluates, and keeps the trends among them.
+final class DiagnosticsCollector: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let doctor: Doctor
+    private let trail: TransitionTrail
+    private let datagrams: Datagrams
+    private let faultControl: FaultControl?
+    private let lagTracker: ReplicaLagTracker
+    private let sources: Sources
+    /// Measurements that other components own.
+    struct Sources {
+        /// Memory, disk, descriptors, clock, certificates and backups.
+        var process: () -> [any Judged]
+        /// Service state and consistency.
+        var replica: () -> [any Judged]
+        var watchers: () -> (behind: Int, open: Int)
+        var rejectedConnections: () -> UInt64
+        /// The release of the peer with this link index.
+        var peerVersion: (Int) -> String?
+    }
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, trail: TransitionTrail,
+        datagrams: Datagrams, faultControl: FaultControl?, lagTracker: ReplicaLagTracker, sources: Sources
+    ) {
+        self.environment = environment
+        self.core = core
+        self.doctor = doctor
+        self.trail = trail
+        self.datagrams = datagrams
+        self.faultControl = faultControl
+        self.lagTracker = lagTracker
+        self.sources = sources
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.observe) { [self] in
+            // After a pause those who speak in datagrams know of it now.
+            if doctor.nextLook <= now { sample() }
+        }
+    }
+
+    /// This node, as it tells what is wrong.
+    var reportingNode: Witness {
+        Witness(node: configuration.name, url: roster.ownMember.clientURL, time: wall)
+    }
+
+    /// What this node finds out about itself and about what all hold alike. Asked again at once, it says the
+    /// same: that costs nothing.
+    func diagnose() -> Diagnosis {
+        if let diagnosis = doctor.diagnosis, now < diagnosis.until { return diagnosis.found }
+
+        let stats =
+            sources.process() + clusterStats() + linkStats() + sources.replica()
+        let shared = SharedFigures(keyspace: core.node.replica.keyspace, time: wall)
+        let found = Diagnosis(
+            own: stats.flatMap { $0.findings(by: reportingNode) },
+            shared: shared.all(trail.newest(TransitionTrail.most, of: .task)) { [doctor, now] in
+                doctor.growth(of: $0, at: now)
+            }.map { need, stats in (need, stats.findings(by: reportingNode)) })
+        doctor.diagnosis = (found, now + .milliseconds(500))
+        return found
+    }
+
+    /// Clients, leaders and copies.
+    private func clusterStats() -> [any Judged] {
+        let times = trail.newest(TransitionTrail.most, of: .raft).filter {
+            wall.milliseconds - $0.time.milliseconds < LeaderFigures.memory.milliseconds
+        }
+        let causes = times.map(\.cause).filter(LeaderFigures.reasons.contains)
+        var stats: [any Judged] = [
+            RefusalFigures(counts: doctor.lastRefusals(at: now)),
+            WatcherFigures(
+                behind: sources.watchers().behind, open: sources.watchers().open,
+                for: doctor.watchersBehindSince.map { now - $0 } ?? .zero),
+            LeaderFigures(
+                changes: doctor.leaderChanges.map { now - $0 },
+                causes: Dictionary(grouping: causes) { $0 }.mapValues(\.count)),
+        ]
+        if let missingVote = core.missingVote { stats.append(StandingFigures.withoutVote(missingVote)) }
+        if let active = faultControl?.table.faults, !active.isEmpty {
+            stats.append(FaultFigures(active.map { roster.words($0.fault.kind) }))
+        }
+        return stats + lagStats()
+    }
+
+    /// On the leader, whose copies are behind. One that has just begun to lead does not know it yet.
+    private func lagStats() -> [any Judged] {
+        let raft = core.node.replica.raft
+        guard raft.role == .leader, let leaderSince = core.leaderSince,
+            wall.milliseconds - leaderSince.milliseconds > 3_000
+        else { return [] }
+        let copies = lagTracker.refresh()
+        return raft.peers.filter { copies.late.contains($0.id) }.map { peer in
+            StandingFigures.behind(
+                peer: name(of: peer.id), entries: Int(raft.lastIndex.rawValue &- peer.match.rawValue),
+                copies.age(of: peer, commit: raft.commit, now: now))
+        }
+    }
+
+    /// The ways to the others, and their names.
+    private func linkStats() -> [any Judged] {
+        let view = datagrams.membership.view(at: now)
+        var stats: [any Judged] = doctor.names.filter { roster.member($0.key) != nil }.map(\.value)
+        if let pause = doctor.pause {
+            stats.append(PauseFigures(length: pause.length, ended: now - pause.ended))
+        }
+        for member in view.members {
+            guard let peer = roster.member(member.id) else { continue }
+            let bandwidth = core.node.linkPlace(member.id).flatMap { core.node.links[$0].thinness(at: now) }
+            stats.append(
+                LineFigures(
+                    to: peer.name, at: peer.host, cut: member.cut, roundTrip: doctor.roundTrip(to: member.id),
+                    carries: bandwidth))
+        }
+        return stats
+    }
+
+    /// Who is there, by what became of the questions.
+    func memberStats(
+        _ answers: [NodeID: (answer: MemberFigures.Answer, report: Report?)], hasVote: Bool
+    ) -> MemberFigures {
+        let voters = core.node.replica.raft.configuration.voters
+        let view = datagrams.membership.view(at: now)
+        var stats = MemberFigures()
+        stats.voters = voters.count
+        stats.hasVote = hasVote && voters.contains(roster.own)
+        stats.leader = core.leaderHint?.name
+        stats.leaderless = doctor.leaderlessSince.map { now - $0 } ?? .zero
+        stats.version = parleyVersion
+        stats.peers = roster.peers.map { known in
+            var peer = MemberFigures.Peer(name: known.name, url: known.url)
+            let (answer, report) = answers[known.id] ?? (.none, nil)
+            let lacksVote = report?.findings.contains { $0.code == Finding.Code.noVote.rawValue } ?? false
+            peer.answer = answer
+            peer.hasVote = voters.contains(known.id) && !lacksVote
+            let index = core.node.linkPlace(known.id)
+            let member = view.members.first { $0.id == known.id }
+            let heard = [index.flatMap { core.node.links[$0].lastHeard }, member?.heard].compactMap { $0 }
+                .max()
+            peer.silence = heard.map { now - $0 }
+            peer.isHeardByOthers = member?.reach == .indirect
+            if member?.reach == Reach.none {
+                peer.lostDatagrams = now - (member?.heard ?? environment.startedAt)
+            }
+            peer.version = index.flatMap { sources.peerVersion($0) }
+            return peer
+        }
+        return stats
+    }
+
+    /// Looks at what only shows over time.
+    private func sample() {
+        doctor.note(datagrams.membership.view(at: now))
+        doctor.look(
+            at: now, hasLeader: core.leaderHint != nil, watchersBehind: sources.watchers().behind,
+            refusedConnections: sources.rejectedConnections(),
+            queues: core.node.replica.keyspace.queues(limit: Doctor.queues))
+    }
+}
+
+extension MemberView {
+    /// Which way does not work although others reach the member. A few datagrams may be lost by chance.
+    fileprivate var cut: LineFigures.Cut? {
+        guard missed >= 3 else { return nil }
+        return switch diagnosis {
+        case .onewayTo: .there
+        case .onewayFrom: .back
+        default: nil
+        }
+    }
+}
+
+extension Roster.Member {
+    /// The host in its URL.
+    fileprivate var host: String {
+        let authority = url.split(separator: "/").last ?? ""
+        return String(authority.prefix(upTo: authority.lastIndex(of: ":") ?? authority.endIndex))
+    }
+}

@@ -1,0 +1,165 @@
+import API
+import Diagnostics
+import FaultInjection
+import Gossip
+import HTTP
+import HTTPServer
+import JSON
+import NodeCore
+import PeerTransport
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Watches
+
+/// Serves `/doctor`: queries all peers for their findings, and adds this node's own.
+final class DiagnosticsEndpoint: LoopComponent {
+    /// Where a node is asked for its findings by another one.
+    static let peerPath = "/peer/findings"
+    /// Numbers from here on, and below those of ``VoteEligibilityCheck``, are those of such questions.
+    private static let firstQueryNumber: UInt64 = 1 << 61
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let gate: Gate
+    private let peerChannel: any PeerChannel
+    private let faultControl: FaultControl?
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let validator: PeerValidator
+    private let collector: DiagnosticsCollector
+    private let memoryBreakdown: () -> MemoryBreakdown
+    /// The query to the peers that is in flight.
+    private var query: Consultation?
+    private var queryCount: UInt64 = 0
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, gate: Gate,
+        peerChannel: any PeerChannel, faultControl: FaultControl?, responder: Responder,
+        permissions: PermissionChecker, validator: PeerValidator, collector: DiagnosticsCollector,
+        memoryBreakdown: @escaping () -> MemoryBreakdown
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.gate = gate
+        self.peerChannel = peerChannel
+        self.faultControl = faultControl
+        self.responder = responder
+        self.permissions = permissions
+        self.validator = validator
+        self.collector = collector
+        self.memoryBreakdown = memoryBreakdown
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in query?.deadline ?? .never }
+        scheduler.on(.wake) { [self] in if let deadline = query?.deadline, deadline <= now { finishQuery() } }
+        scheduler.onRequestClosed { [self] handle in query?.askers.removeAll { $0.handle == handle } }
+    }
+
+    /// A client wants to know what is wrong. Whoever asks while the others are being asked gets the same.
+    func serve(_ traits: RequestTraits, on handle: RequestHandle) {
+        if query == nil { query = queryPeers() }
+        query?.askers.append((handle, traits))
+        if query?.open.isEmpty == true { finishQuery() }
+    }
+
+    private func queryPeers() -> Consultation {
+        var consultation = Consultation(deadline: now + Consultation.patience)
+        for peer in roster.peers {
+            consultation.answers[peer.id] = (.none, nil)
+            // No question gets through a way that is cut on purpose, nor its answer.
+            if let table = faultControl?.table,
+                table.cuts(roster.own, peer.id, at: now) || table.cuts(peer.id, roster.own, at: now)
+            {
+                continue
+            }
+            queryCount += 1
+            let number = Self.firstQueryNumber | queryCount
+            let body = validator.queryBody(from: roster.own, to: peer.id)
+            let url = peer.url + Self.peerPath + validator.historyQuery
+            if peerChannel.post(.send(peer: peer.id, batch: number, url: url, body: body)) {
+                consultation.open[number] = peer.id
+            }
+        }
+        return consultation
+    }
+
+    /// Another node asks what is wrong with this one.
+    func respondToPeer(_ request: Request, on handle: RequestHandle) {
+        let peer = validator.sender(in: request)
+        if let peer, validator.rejectsHistory(of: request, from: peer, on: handle) { return }
+        if gate.hasOnlyRestoreProof(request, from: transport.visitor(of: handle)) {
+            return responder.rejectUnprovenPeer(on: handle)
+        }
+        guard let peer, roster.member(peer) != nil else {
+            return responder.rejectPeer(
+                handle, .misdirectedHost, "another node is meant; this is \(roster.own)")
+        }
+        var json = JSONWriter()
+        json.beginObject()
+        Report(of: configuration.name, collector.diagnose().own).write(to: &json)
+        json.endObject()
+        let response = Response(status: 200, contentType: "application/json", body: json.take())
+        transport.respond(to: handle, response)
+    }
+
+    /// Whether the transport's report is about such a question.
+    func handleReport(_ event: PeerReport) -> Bool {
+        let range = Self.firstQueryNumber..<Self.firstQueryNumber << 1
+        switch event {
+        case .answered(let peer, let number, let status, let body) where range.contains(number):
+            let report = status == 200 ? Report(parsing: body) : nil
+            let isForeign = validator.isHistoryRejected(status, body, by: peer)
+            recordReply(
+                (isForeign ? .foreignHistory : Self.classify(status, body, isReport: report != nil), report),
+                to: number)
+        case .failed(_, let number, let reason, let reached) where range.contains(number):
+            recordReply((reached ? .none : .unreachable(reason), nil), to: number)
+        default: return false
+        }
+        return true
+    }
+
+    private static func classify(_ status: Int, _ body: [UInt8], isReport: Bool) -> MemberFigures.Answer {
+        if isReport { return .told }
+        // This is what earlier releases say to what they don't know.
+        if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") { return .tooOld }
+        return status == 421 || status == 404 || status == 200 ? .stranger : .refused(status: status)
+    }
+
+    private func recordReply(_ answer: (MemberFigures.Answer, Report?), to number: UInt64) {
+        // What comes too late counts no more.
+        guard let peer = query?.open.removeValue(forKey: number) else { return }
+        query?.answers[peer] = answer
+        if query?.open.isEmpty == true { finishQuery() }
+    }
+
+    /// Tells everybody who waits what is wrong.
+    private func finishQuery() {
+        guard let consultation = query else { return }
+        query = nil
+        let diagnosis = collector.diagnose()
+        let members = collector.memberStats(consultation.answers, hasVote: core.missingVote == nil)
+        let peerReports = consultation.answers.values.compactMap(\.report)
+        let own =
+            members.findings(by: collector.reportingNode)
+            + members.relevant(diagnosis.own + peerReports.flatMap(\.findings))
+        let unknown = members.unknown + peerReports.flatMap(\.unknown)
+        for (handle, traits) in consultation.askers {
+            let shared = diagnosis.shared.filter {
+                permissions.servesData && permissions.allows($0.need, on: handle)
+            }.flatMap(
+                \.findings)
+            var report = Report(of: configuration.name, own + shared, unknown: unknown)
+            report.memory = self.memoryBreakdown().categories.map {
+                .init($0.name, .integer(Int64($0.bytes)))
+            }
+            responder.send(
+                handle, responder.nativeAPI.render(report, traits: traits, context: core.responseContext()))
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import API
+import Consensus
+import HTTP
+import HTTPServer
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// A cofounder's search for a running cluster, which lasts while the node holds nothing.
+struct DiscoveryWatch {
+    let discovery: Discovery
+    let stop: Mailbox<Void>
+    /// Whether the node has to start again, as the cluster that was found requires.
+    var hasFoundCluster = false
+}
+
+/// Describes the cluster to nodes with an empty data directory. If this node is one of them and turns out to
+/// have the wrong identity, it ends the loop so that the node can start again.
+final class DiscoveryHandler: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let gate: Gate
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let authenticator: Authenticator
+    /// Exists while a cofounder holds nothing.
+    private var search: DiscoveryWatch?
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, gate: Gate,
+        responder: Responder, permissions: PermissionChecker, authenticator: Authenticator
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.gate = gate
+        self.responder = responder
+        self.permissions = permissions
+        self.authenticator = authenticator
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.afterEffects) { [self] in if search != nil { endSearchIfSettled() } }
+    }
+
+    var hasFoundCluster: Bool { search?.hasFoundCluster == true }
+
+    func begin(_ search: DiscoveryWatch) { self.search = search }
+    func recordClusterFound() { search?.hasFoundCluster = true }
+    func stopSearch() { _ = search?.stop.post(()) }
+
+    /// Whether the node has neither a log entry nor a vote, so that it loses nothing by starting again.
+    var isBlank: Bool {
+        core.eligibility.standing?.hasVote == false && core.node.replica.raft.lastIndex == .zero
+    }
+
+    /// Responds to `GET /peer/cluster`.
+    func describeCluster(_ request: Request, on handle: RequestHandle) {
+        guard
+            !gate.keyring.isEnforced || gate.isProvenPeer(request, from: transport.visitor(of: handle))
+                || mayAddMembers(request, on: handle)
+        else {
+            return responder.rejectPeer(handle, .unprovenPeer, "the token may not administer the cluster")
+        }
+        let state = core.node.replica
+        var view = ClusterView(
+            node: configuration.name, cluster: roster.cluster, clusterName: configuration.clusterName)
+        view.members = state.keyspace.memberList.staying.map {
+            .init(id: $0.id, name: $0.name, url: $0.url)
+        }
+        let current = state.raft.isReady ? now : state.currentAsOf
+        view.isCurrent =
+            current.map { now - $0 <= configuration.electionTimeout } == true && core.outOfService == nil
+            && !core.node.isRemoved && !environment.isStopping
+        view.leaderURL = roster.peers.first { $0.id == state.raft.leader }?.url
+        view.appliedIndex = state.keyspace.appliedIndex
+        let checkpoint = state.checkpoint.position
+        (view.checkpointIndex, view.checkpointTerm) = (checkpoint.index, checkpoint.term)
+        if let wanted = request.peerParameter("checkpoint").flatMap({ UInt64($0) }),
+            checkpoint.index < min(LogIndex(wanted), view.appliedIndex)
+        {
+            core.node.wantCheckpoint(at: now, wall: logTime)
+        }
+        let response = Response(status: 200, contentType: "application/json", body: view.encode())
+        transport.respond(to: handle, response)
+    }
+
+    /// Whether a request comes from a user who could add the node anyway.
+    private func mayAddMembers(_ request: Request, on handle: RequestHandle) -> Bool {
+        guard let principal = authenticator.principal(inHeadOf: request, from: transport.visitor(of: handle))
+        else { return false }
+        return permissions.authorizer(principal).allows(Need(.admin, .cluster))
+    }
+
+    /// Passes the sender of a peer request on to the search, if there is one.
+    func recordCaller(_ request: Request, of cluster: ClusterID, on handle: RequestHandle) {
+        guard let search, gate.isProvenPeer(request, from: transport.visitor(of: handle)) else {
+            return
+        }
+        search.discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: cluster)
+    }
+
+    /// Ends the search once the node holds something, or a peer has recognised it as a member.
+    private func endSearchIfSettled() {
+        guard !isBlank || core.eligibility.founding?.isReplaced == true else { return }
+        stopSearch()
+        search = nil
+    }
+}

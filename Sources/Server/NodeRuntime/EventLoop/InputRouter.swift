@@ -1,0 +1,139 @@
+import Consensus
+import Diagnostics
+import Links
+import NodeCore
+import Primitives
+import Replication
+import TLS
+
+/// Passes what the other threads report to the components that it concerns.
+final class InputRouter: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let metrics: NodeMetrics
+    private let doctor: Doctor
+    private let waiters: Waiters
+    private let gate: Gate
+    private let datagrams: Datagrams
+    private let serverSecrets: ServerSecrets?
+    private let explainer: WriteExplainer
+    private let reads: ReadHandler
+    private let authenticator: Authenticator
+    private let issuer: CredentialIssuer
+    private let resources: ResourceLimitEnforcer
+    private let backups: BackupCoordinator
+    private let downloads: BackupDownloads
+    private let snapshots: SnapshotTransfer
+    private let discovery: DiscoveryHandler
+    private let peerRouter: PeerRouter
+    private let queries: NodeQueryHandler
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, doctor: Doctor,
+        waiters: Waiters, gate: Gate, datagrams: Datagrams, serverSecrets: ServerSecrets?,
+        explainer: WriteExplainer, reads: ReadHandler, authenticator: Authenticator, issuer: CredentialIssuer,
+        resources: ResourceLimitEnforcer, backups: BackupCoordinator, downloads: BackupDownloads,
+        snapshots: SnapshotTransfer, discovery: DiscoveryHandler, peerRouter: PeerRouter,
+        queries: NodeQueryHandler
+    ) {
+        self.environment = environment
+        self.core = core
+        self.metrics = metrics
+        self.doctor = doctor
+        self.waiters = waiters
+        self.gate = gate
+        self.datagrams = datagrams
+        self.serverSecrets = serverSecrets
+        self.explainer = explainer
+        self.reads = reads
+        self.authenticator = authenticator
+        self.issuer = issuer
+        self.resources = resources
+        self.backups = backups
+        self.downloads = downloads
+        self.snapshots = snapshots
+        self.discovery = discovery
+        self.peerRouter = peerRouter
+        self.queries = queries
+    }
+
+    func route(_ input: NodeInput) {
+        switch input {
+        case .log(let report, let took): handleLog(report, took)
+        case .checkpoint(let report): handleCheckpoint(report)
+        case .partsTaken(let count): snapshots.adjustQueuedParts(-count)
+        case .fatal(let reason): environment.failure = reason
+        case .clusterFound: discovery.recordClusterFound()
+        case .peer(let report): peerRouter.route(report)
+        case .address(let peer, let address): datagrams.note(address, of: peer)
+        case .name(let peer, let host, let took, let isFound):
+            let name = NameFigures(of: name(of: peer), place: host, took: took, isFound: isFound)
+            doctor.note(name, of: peer)
+        case .password(let result): authenticator.finishHashing(result) { issuer.commit($0, $1, on: $2) }
+        case .read(let result): reads.finishBackgroundRead(result)
+        case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
+        case .keptBackup(let position, let failure): backups.recordFullBackup(position, failure)
+        case .secrets(let event): handleSecrets(event)
+        case .keptChanges(let last, let failure): backups.recordIncremental(upTo: last, failure)
+        case .audit(let event): report(event)
+        case .hashed(let round, let digest): core.step(.hashed(round, digest))
+        }
+    }
+
+    private func handleSecrets(_ event: SecretFiles.News) {
+        switch event {
+        case .certificates:
+            report(.notice("the files for TLS have changed: new connections use them"))
+            for warning in serverSecrets?.warnings(hasPeers: !roster.peers.isEmpty) ?? [] {
+                report(.warning(warning))
+            }
+        case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
+        case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
+        case .keys(let keys):
+            gate.keyring.use(keys)
+            report(.notice("the cluster's keys are others: \(keys.count) are taken"))
+        }
+    }
+
+    private func handleLog(_ event: LogReport, _ took: Instant.Span) {
+        switch event {
+        case .persisted(let sequence, _):
+            metrics.synced(took)
+            doctor.synced(took, at: now)
+            explainer.recordDurable(sequence)
+        case .shown(ChangesClock.token, let entries): backups.appendEntries(entries)
+        case .shown(let token, let entries): queries.respondWithLog(token, entries)
+        case .size(let bytes): metrics.logBytes = bytes
+        case .storage(let isShort):
+            resources.recordLogSpace(isShort: isShort)
+            return
+        case .cut:
+            waiters.isStirred = true  // The newest checkpoint counts from now on.
+            backups.logWasTruncated()
+        case .read: break
+        }
+        core.step(.log(event))
+    }
+
+    private func handleCheckpoint(_ event: CheckpointReport) {
+        switch event {
+        case .written(_, _, let bytes, let took): metrics.checkpointed(bytes: bytes, took: took)
+        case .failed(let reason): report(.warning("no checkpoint: \(reason)"))
+        case .damaged(let position, let reason):
+            metrics.foundDamagedCheckpoint()
+            report(.warning("checkpoint \(position) is damaged, a new one is written: \(reason)"))
+        case .part(let request, let offset, let bytes, let total):
+            snapshots.respondWithPart(request, offset, bytes, total)
+        case .snapshotFailed(let reference, let reason):
+            report(.warning("the leader's snapshot \(reference.position) could not be installed: \(reason)"))
+        case .snapshotStored(let reference): return snapshots.replaceState(by: reference)
+        case .snapshotLoaded: break
+        }
+        core.step(.checkpoint(event))
+        switch event {
+        case .written: resources.checkpointEnded(hasFailed: false)
+        case .failed: resources.checkpointEnded(hasFailed: true)
+        default: break
+        }
+    }
+}

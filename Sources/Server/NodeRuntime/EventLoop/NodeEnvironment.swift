@@ -1,0 +1,59 @@
+import Primitives
+
+/// The settings, time, member list and run state that every component of the event loop reads.
+final class NodeEnvironment {
+    enum RunState {
+        case running
+        /// A signal arrived. A leader is transferring leadership, and clients are still served.
+        case handingOver
+        /// New client requests are rejected while those in flight finish.
+        case draining
+    }
+
+    let configuration: NodeConfiguration
+    let report: @Sendable (NodeNews) -> Void
+    /// Determined once: `configuration.memory` reads the limits of the container each time.
+    let memoryBudget: MemoryBudget
+    let startedAt: Instant
+    /// The start of the current turn.
+    var now: Instant
+    /// Civil time as the node takes it: corrected, should the machine's clock be wrong.
+    var wall: WallTime
+    /// Civil time as far as the log may go by it.
+    var logTime: WallTime
+    var roster: Roster
+    var runState = RunState.running
+    /// Setting this ends the loop after the current turn.
+    var failure: String?
+
+    init(
+        configuration: NodeConfiguration, roster: Roster, now: Instant, wall: WallTime,
+        report: @escaping @Sendable (NodeNews) -> Void
+    ) {
+        self.configuration = configuration
+        memoryBudget = configuration.memory
+        self.roster = roster
+        self.report = report
+        (self.now, startedAt) = (now, now)
+        (self.wall, logTime) = (wall, wall)
+    }
+
+    var isStopping: Bool { runState != .running }
+    var isDraining: Bool { runState == .draining }
+}
+
+/// Short names for the most used parts of the environment.
+protocol EnvironmentAccess: AnyObject {
+    var environment: NodeEnvironment { get }
+}
+
+extension EnvironmentAccess {
+    var now: Instant { environment.now }
+    var wall: WallTime { environment.wall }
+    var logTime: WallTime { environment.logTime }
+    var configuration: NodeConfiguration { environment.configuration }
+    var roster: Roster { environment.roster }
+
+    func report(_ event: NodeNews) { environment.report(event) }
+    func name(of node: NodeID) -> String { environment.roster.name(of: node) }
+}

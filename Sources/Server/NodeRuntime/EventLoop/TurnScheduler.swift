@@ -1,0 +1,63 @@
+import Primitives
+
+/// The points in a turn at which components run, in order.
+enum TurnPhase: Int, CaseIterable {
+    /// Sockets and the mailbox have been read. Periodic checks and gossip timers run.
+    case wake
+    /// The effects of `wake` are observed and published.
+    case observe
+    /// Runs just before the turn's new requests are dispatched.
+    case admission
+    /// The requests have been dispatched. Components handle their timers, and may step the replica.
+    case timers
+    /// The replica handles its own timers and ends its turn.
+    case replicate
+    /// The replicated state has changed, but no response has been built from it yet.
+    case beforeEffects
+    /// The replica's effects are performed: disk writes, peer messages and responses.
+    case effects
+    case afterEffects
+    /// Long polls, watches and streams receive what is due.
+    case deliver
+    /// Datagrams are sent. The connections are flushed right after this phase.
+    case flush
+    /// All output has been handed to the kernel, so work here delays no response of this turn.
+    case idle
+}
+
+/// A part of the node that has work to do in turns, deadlines, or state for each request.
+protocol LoopComponent: EnvironmentAccess {
+    func register(with scheduler: TurnScheduler)
+}
+
+/// Runs the hooks that components have registered. Hooks of the same kind run in registration order.
+///
+/// The hooks retain their components, so a component must not retain the scheduler.
+final class TurnScheduler {
+    private var phaseHooks = [[() -> Void]](repeating: [], count: TurnPhase.allCases.count)
+    private var deadlines: [() -> Instant] = []
+    private var closeHooks: [(RequestHandle) -> Void] = []
+
+    /// Calls `hook` in every turn, so it must return quickly when nothing is due.
+    func on(_ phase: TurnPhase, _ hook: @escaping () -> Void) { phaseHooks[phase.rawValue].append(hook) }
+
+    /// Starts a turn no later than the returned time. It is evaluated before each wait.
+    func addDeadline(_ deadline: @escaping () -> Instant) { deadlines.append(deadline) }
+
+    /// Calls `hook` when a request is aborted or its client is gone, but not after a normal response.
+    func onRequestClosed(_ hook: @escaping (RequestHandle) -> Void) { closeHooks.append(hook) }
+
+    var nextDeadline: Instant {
+        var earliest = Instant.never
+        for deadline in deadlines { earliest = min(earliest, deadline()) }
+        return earliest
+    }
+
+    func run(_ phase: TurnPhase) {
+        for hook in phaseHooks[phase.rawValue] { hook() }
+    }
+
+    func requestClosed(_ handle: RequestHandle) {
+        for hook in closeHooks { hook(handle) }
+    }
+}

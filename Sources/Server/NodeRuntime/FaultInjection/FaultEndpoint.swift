@@ -1,0 +1,241 @@
+import API
+import FaultInjection
+import HTTP
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Wire
+
+/// Serves `/faults`: sets and heals faults, and has all peers do the same.
+final class FaultEndpoint: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let peerChannel: any PeerChannel
+    private let faultControl: FaultControl?
+    private let tracer: RequestTracer
+    private let responder: Responder
+    private let injector: FaultInjector?
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        peerChannel: any PeerChannel, faultControl: FaultControl?, tracer: RequestTracer,
+        responder: Responder, injector: FaultInjector?
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.peerChannel = peerChannel
+        self.faultControl = faultControl
+        self.tracer = tracer
+        self.responder = responder
+        self.injector = injector
+    }
+
+    /// Handles a peer's reply to an order. Returns false for any other report.
+    func handleReport(_ event: PeerReport) -> Bool {
+        guard faultControl != nil else { return false }
+        switch event {
+        case .answered(_, let batch, let status, _) where batch >= FaultControl.firstBatch:
+            recordReply(batch, status: status)
+        case .failed(_, let batch, _, _) where batch >= FaultControl.firstBatch:
+            recordReply(batch, status: nil)
+        default: return false
+        }
+        return true
+    }
+
+    func serve(_ plan: FaultPlan, on handle: RequestHandle) {
+        guard let control = faultControl else {
+            return responder.reject(
+                handle, .featureDisabled, plan.traits,
+                detail: "faults were not enabled: start the nodes with --enable-faults")
+        }
+        let action: FaultOrder.Action
+        switch resolve(plan.action) {
+        case .list:
+            let status = control.status(roster, at: now, wall: wall)
+            return responder.send(
+                handle,
+                responder.nativeAPI.render(fault: plan, status: status, context: core.responseContext()))
+        case .order(let order): action = order
+        case .unknownMember(let name):
+            return responder.reject(
+                handle, .memberNotFound, plan.traits, detail: "no member is called '\(name)'")
+        }
+        if case .heal(let id?) = action, !control.table.faults.contains(where: { $0.fault.id == id }) {
+            return responder.reject(
+                handle, .faultNotFound, plan.traits, detail: "no fault has the id '\(id)'")
+        }
+        guard control.changes.count < FaultControl.mostChanges else {
+            return responder.reject(
+                handle, .overloaded, plan.traits, detail: "too many changes are under way")
+        }
+        var status = FaultStatus(items: [], total: control.table.total)
+        // A node that is to stand still does so when it has told the others and its client.
+        if !action.pauses(roster.own) {
+            guard let done = injector?.apply(action) else {
+                return responder.reject(handle, .tooManyFaults, plan.traits)
+            }
+            (status.isNew, status.healed) = done
+        } else if control.table.count >= FaultTable.most {
+            return responder.reject(handle, .tooManyFaults, plan.traits)
+        }
+        status.appliedOn = [configuration.name]
+        sendToPeers(FaultControl.Change(handle: handle, plan: plan, action: action, status: status))
+    }
+
+    private enum Resolved { case list, order(FaultOrder.Action), unknownMember(String) }
+
+    /// Puts numbers in the place of names.
+    private func resolve(_ action: FaultPlan.Action) -> Resolved {
+        let roster = roster
+        var unknownMember: String?
+        func nodeID(_ name: String) -> NodeID {
+            if let member = roster.member(named: name) { return member.id }
+            unknownMember = unknownMember ?? name
+            return .zero
+        }
+        var kind: Fault.Kind
+        let span: Instant.Span
+        switch action {
+        case .list: return .list
+        case .heal(let id): return .order(.heal(id: id))
+        case .link(let from, let to, var effect, let hasSeed, let ttl):
+            if !hasSeed { effect.seed = tracer.nextSpanID() >> 11 }
+            kind = .link(from: from == "*" ? nil : nodeID(from), to: to == "*" ? nil : nodeID(to), effect)
+            span = ttl
+        case .groups(let groups, let bridge, let ttl):
+            var numbers = groups.map { $0.map(nodeID) }
+            let between = bridge.map(nodeID)
+            let named = Set(numbers.joined()).union(between)
+            let others = roster.members.map(\.id).filter { !named.contains($0) }
+            if !others.isEmpty { numbers.append(others) }
+            kind = .partition(.groups(numbers, bridge: between))
+            span = ttl
+        case .oneWay(let from, let to, let ttl):
+            kind = .partition(.oneWay(from: from.map(nodeID), to: to.map(nodeID)))
+            span = ttl
+        case .pause(let name, let length):
+            kind = .pause(nodeID(name))
+            span = length
+        case .slowDisk(let name, let delay, let ttl):
+            kind = .slowDisk(nodeID(name), delay)
+            span = ttl
+        }
+        if let unknownMember { return .unknownMember(unknownMember) }
+        var id: String?
+        // A link has one fault of its own: a new one takes the place of the old.
+        if case .link(let from, let to, _) = kind { id = faultControl?.table.fault(from: from, to: to)?.id }
+        let own = configuration.name
+        return .order(.set(id: id ?? faultControl?.nextID(own) ?? own, kind, ttl: span))
+    }
+
+    /// Tells all peers of a change, over a way that no fault concerns.
+    private func sendToPeers(_ change: FaultControl.Change) {
+        var change = change
+        for peer in roster.peers {
+            guard let batch = faultControl?.nextBatch() else { return }
+            let order = FaultOrder(
+                cluster: roster.cluster, from: roster.own, to: peer.id, action: change.action)
+            let url = peer.url + "/peer/faults"
+            if peerChannel.post(.send(peer: peer.id, batch: batch, url: url, body: order.encode())) {
+                change.open[batch] = peer.id
+            } else {
+                change.status.unreachable.append(peer.name)
+            }
+        }
+        guard let number = faultControl?.add(change) else { return }
+        finish(number)
+    }
+
+    /// A peer has answered an order, or has not.
+    private func recordReply(_ batch: UInt64, status: Int?) {
+        guard let number = faultControl?.change(of: batch), var change = faultControl?.changes[number],
+            let peer = change.open.removeValue(forKey: batch)
+        else { return }
+        let name = name(of: peer)
+        switch status {
+        case 200?: change.status.appliedOn.append(name)
+        case nil: change.status.unreachable.append(name)
+        default: change.status.refused.append(name)
+        }
+        faultControl?.changes[number] = change
+        finish(number)
+    }
+
+    /// Answers the client once all peers are through with a change.
+    private func finish(_ number: UInt64) {
+        guard var change = faultControl?.changes[number], change.open.isEmpty else { return }
+        faultControl?.changes[number] = nil
+        if change.action.pauses(roster.own) {
+            guard let done = injector?.apply(change.action) else {
+                return responder.reject(change.handle, .tooManyFaults, change.plan.traits)
+            }
+            change.status.isNew = done.isNew
+        }
+        change.status.appliedOn.sort()
+        change.status.unreachable.sort()
+        change.status.refused.sort()
+        if case .set(let id, let kind, let ttl) = change.action {
+            let known = faultControl?.table.faults.first { $0.fault.id == id }
+            let fault = known?.fault ?? Fault(id: id, kind: kind, expires: now + ttl)
+            let hits = known?.hits ?? FaultHits()
+            change.status.items = [FaultControl.item(fault, hits, roster, at: now, wall: wall)]
+        }
+        responder.send(
+            change.handle,
+            responder.nativeAPI.render(
+                fault: change.plan, status: change.status, context: core.responseContext()))
+    }
+
+    /// An order of a peer.
+    func applyPeerOrder(_ request: Request, on handle: RequestHandle) {
+        guard faultControl != nil else {
+            return responder.rejectPeer(handle, .featureDisabled, "faults were not enabled on this node")
+        }
+        let order: FaultOrder
+        do throws(ByteReaderError) {
+            order = try FaultOrder(decoding: request.body)
+        } catch { return responder.rejectPeer(handle, .badRequest, "the body is no order about faults") }
+        guard order.cluster == roster.cluster, order.to == roster.own, roster.member(order.from) != nil else {
+            return responder.rejectPeer(handle, .misdirectedHost, "the order is not meant for this node")
+        }
+        guard injector?.apply(order.action) != nil else {
+            return responder.rejectPeer(handle, .tooManyFaults, "the fault was not taken")
+        }
+        transport.respond(to: handle, Response(status: 200))
+    }
+}
+
+extension FaultControl {
+    /// The faults that act.
+    func status(_ roster: Roster, at now: Instant, wall: WallTime) -> FaultStatus {
+        let acting = table.faults.filter { $0.fault.expires > now }
+        return FaultStatus(
+            items: acting.map { Self.item($0.fault, $0.hits, roster, at: now, wall: wall) },
+            total: table.total)
+    }
+
+    /// One of them as it is shown.
+    static func item(
+        _ fault: Fault, _ hits: FaultHits, _ roster: Roster, at now: Instant, wall: WallTime
+    ) -> FaultStatus.Item {
+        let left = fault.expires - now
+        return FaultStatus.Item(
+            id: fault.id, kind: roster.view(fault.kind),
+            expires: WallTime(milliseconds: wall.milliseconds + left.milliseconds),
+            left: left, hits: hits)
+    }
+}
+
+extension FaultOrder.Action {
+    /// Whether this node is to stand still.
+    fileprivate func pauses(_ own: NodeID) -> Bool {
+        if case .set(_, .pause(own), _) = self { true } else { false }
+    }
+}

@@ -1,0 +1,163 @@
+import API
+import FaultInjection
+import HTTP
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Wire
+
+/// Applies the active faults to peer traffic, the disk and the event loop. It exists only with `--enable-
+/// faults`.
+final class FaultInjector: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let peerChannel: any PeerChannel
+    private let control: FaultControl
+    /// Sends or receives a transfer whose delay is over.
+    var onRelease: (FaultControl.Held) -> Void = { _ in }
+
+    init(environment: NodeEnvironment, core: ReplicaCore, peerChannel: any PeerChannel, control: FaultControl)
+    {
+        self.environment = environment
+        self.core = core
+        self.peerChannel = peerChannel
+        self.control = control
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in control.deadline }
+        scheduler.on(.timers) { [self] in runTimers() }
+        scheduler.on(.idle) { [self] in pauseIfRequested() }
+    }
+
+    /// Whether a batch goes out now. Else it was lost, which its receiver can't know and this node's
+    /// consensus is not told, or it goes out later.
+    func allowsSending(_ envelope: Envelope, transmit: (Envelope) -> Void) -> Bool {
+        let bytes = envelope.messages.reduce(64) { $0 + $1.encodedSizeHint }
+        let verdict = control.table.decide(from: roster.own, to: envelope.to, bytes: bytes, at: now)
+        switch verdict {
+        case .pass: return true
+        case .drop(let isCut): core.node.lose(envelope.batch, to: envelope.to, isCut: isCut)
+        case .deliver(let delay, let copies):
+            // Copies are the same batch once more: its receiver knows it by its number.
+            for _ in 0..<copies {
+                if delay == .zero {
+                    transmit(envelope)
+                } else if !delayTransfer(.batch(envelope), bytes, for: delay) {
+                    core.node.lose(envelope.batch, to: envelope.to, isCut: false)
+                }
+            }
+        }
+        return false
+    }
+
+    private func delayTransfer(
+        _ transfer: FaultControl.Held, _ bytes: Int, for delay: Instant.Span
+    ) -> Bool {
+        if control.held.hold(transfer, bytes: bytes, until: now + delay) { return true }
+        control.table.noteOverflow()
+        return false
+    }
+
+    /// Whether the way from a peer to this node is cut.
+    func isCut(from peer: NodeID) -> Bool { control.table.cuts(peer, roster.own, at: now) }
+
+    /// Whether a batch that came is lost after all: its sender did not know that the way is cut.
+    func isLost(_ envelope: Envelope) -> Bool {
+        guard isCut(from: envelope.from) else { return false }
+        control.table.noteCut(envelope.from, roster.own, at: now)
+        return true
+    }
+
+    /// Whether the question for a snapshot gets to its source. Who asks waits in vain, and gives up in time.
+    func allowsFetch(_ source: NodeID, in fetch: UInt64) -> Bool {
+        control.fetch = (fetch, source)
+        if case .drop = control.table.decide(from: roster.own, to: source, bytes: 256, at: now) {
+            return false
+        }
+        return true
+    }
+
+    /// Whether the node gets to know now what the transport reports.
+    func allowsReceiving(_ event: PeerReport) -> Bool {
+        switch event {
+
+        case .answered(let peer, let batch, _, let body):
+            guard isCut(from: peer) else { return true }
+            if !body.isEmpty { control.table.noteCut(peer, roster.own, at: now) }
+            core.node.lose(batch, to: peer, isCut: true)
+            return false
+        case .fetched(let id, let offset, let bytes, let isLast):
+            guard let fetch = control.fetch, fetch.id == id else { return true }
+            return allowsReceiving(id, offset, bytes, isLast: isLast, from: fetch.source)
+        case .failed, .fetchFailed: return true
+        }
+    }
+
+    /// The same about a part of a snapshot. After a lost one the rest is of no use: the fetch ends, and the
+    /// node finds out by waiting.
+    func allowsReceiving(
+        _ id: UInt64, _ offset: UInt64, _ bytes: [UInt8], isLast: Bool, from source: NodeID
+    ) -> Bool {
+        switch control.table.decide(from: source, to: roster.own, bytes: bytes.count, at: now) {
+        case .pass: return true
+        case .deliver(.zero, _): return true
+        case .deliver(let delay, _):
+            let part = FaultControl.Held.part(id: id, offset: offset, bytes: bytes, isLast: isLast)
+            if delayTransfer(part, bytes.count, for: delay) { return false }
+        case .drop: break
+        }
+        _ = peerChannel.post(.cancelFetch(id: id))
+        return false
+    }
+
+    /// Ends what has lasted long enough, and carries on what was held up.
+    private func runTimers() {
+        guard control.deadline <= now else { return }
+        for fault in control.table.expire(at: now) {
+            log(fault.id, fault.kind, "has healed by itself")
+        }
+        updateDiskDelay()
+        while let held = control.held.next(at: now) {
+            onRelease(held)
+        }
+    }
+
+    private func updateDiskDelay() {
+
+        control.slowness.set(control.table.diskDelay(of: roster.own, at: now))
+    }
+
+    /// Does nothing for as long as was asked: no timer, no message, no client is looked at.
+    private func pauseIfRequested() {
+        guard let duration = control.pause else { return }
+        control.pause = nil
+        CurrentThread.sleep(for: duration)
+    }
+
+    /// Makes a change on this node: whether a fault was added, and which have ended. Nil if there are too
+    /// many.
+    func apply(_ action: FaultOrder.Action) -> (isNew: Bool, healed: [String])? {
+        defer { updateDiskDelay() }
+        switch action {
+        case .heal(let id):
+            let healed = control.table.heal(id)
+            for fault in healed { log(fault.id, fault.kind, "was ended") }
+            return (false, healed.map(\.id))
+        case .set(let id, let kind, let ttl):
+            let replaced: Fault?
+            do throws(FaultError) {
+                replaced = try control.table.set(Fault(id: id, kind: kind, expires: now + ttl), at: now)
+            } catch { return nil }
+            log(id, kind, "acts for \(ttl.milliseconds) ms")
+            if case .pause(roster.own) = kind { control.pause = ttl }
+            return (replaced == nil, [])
+        }
+    }
+
+    private func log(_ id: String, _ kind: Fault.Kind, _ change: String) {
+        report(.warning("fault \(id) (\(roster.words(kind))) \(change)"))
+    }
+}

@@ -1,0 +1,137 @@
+import API
+import Clocks
+import Consensus
+import HTTP
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Watches
+
+/// Parks requests until something happens that they wait for, or until their deadline.
+final class LongPollManager: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let waiters: Waiters
+    private let outbox: Outbox
+    private let datagrams: Datagrams
+    private let tracer: RequestTracer
+    private let responder: Responder
+    private let submitter: CommandSubmitter
+    private let rateLimits: RateLimitEnforcer
+    private let notifier: InboxNotifier
+    /// Resumes a waiter that was woken or has timed out. The waiter has left the table.
+    var onDue: (Waiter, _ isOver: Bool) -> Void = { _, _ in }
+    /// Retries the oldest request that waits for work in a row.
+    var onRetry: (RowKey) -> Void = { _ in }
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, waiters: Waiters,
+        outbox: Outbox, datagrams: Datagrams, tracer: RequestTracer, responder: Responder,
+        submitter: CommandSubmitter, rateLimits: RateLimitEnforcer, notifier: InboxNotifier
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.waiters = waiters
+        self.outbox = outbox
+        self.datagrams = datagrams
+        self.tracer = tracer
+        self.responder = responder
+        self.submitter = submitter
+        self.rateLimits = rateLimits
+        self.notifier = notifier
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in waiters.deadline }
+        scheduler.on(.deliver) { [self] in resumeDue() }
+        scheduler.onRequestClosed { [self] in if let waiter = waiters.remove($0) { cancel(waiter) } }
+    }
+
+    /// Holds an answer back, unless too many are already.
+    func park(
+        _ handle: RequestHandle, _ cause: Waiter.Cause, until deadline: Instant, _ traits: RequestTraits
+    ) {
+        // The client may have left during a read round.
+        guard transport.isWaiting(handle) else {
+            return cancel(Waiter(handle: handle, cause: cause, deadline: deadline))
+        }
+        guard !waiters.isFull else {
+            return responder.reject(handle, .overloaded, traits, detail: "too many answers are held back")
+        }
+        guard rateLimits.mayBegin(.waiter, on: handle, traits) else { return }
+        tracer.markParked(handle)
+        // Who has vanished must not be given a message.
+        if case .message = cause { transport.expectLife(of: handle, within: .seconds(30)) }
+        switch cause {
+        case .change, .transition, .message, .delivery: transport.beginLongPoll(on: handle)
+        // Ordinary requests that take a while: their timeout bounds them, and their clients may half-close.
+        default: break
+        }
+        waiters.insert(Waiter(handle: handle, cause: cause, deadline: deadline))
+    }
+
+    /// Looks at the held answers that something may have happened to.
+    func resumeDue() {
+        notifier.wakeDeliveryWaiters()
+        notifier.wakeInboxReaders()
+        // In its place: to ask this object for the state copies it.
+        func due(at node: inout Node) -> [(Waiter, isOver: Bool)] {
+            waiters.due(in: node.replica.keyspace, at: now)
+        }
+        for (waiter, isOver) in due(at: &core.node) { onDue(waiter, isOver) }
+        for row in waiters.takePostponed(at: now) { onRetry(row) }
+    }
+
+    /// A request waits no more, and did not come to its end.
+    func cancel(_ waiter: Waiter) {
+        switch waiter.cause {
+        case .snapshot(_, let id?): datagrams.links.endCut(id, at: now)
+        case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
+        // With a key the client may come back for its place.
+        case .end(let request, let plan, _) where plan.once == nil: submitter.abandon(request)
+        default: break
+        }
+    }
+
+    /// How long a client may be silent that is to be given something, or to keep it. It is asked for a sign
+    /// of life often enough that one that is there hardly ever is.
+    static var maxSilence: Instant.Span { .seconds(7) }
+
+    /// Gives up the connection of a client that waited and has vanished meanwhile, so that what it waited for
+    /// goes to the next one.
+    @discardableResult func dropIfSilent(_ handle: RequestHandle) -> Bool {
+        if isPlanted(.grantsToVanished) { return false }
+        guard transport.silence(of: handle) > Self.maxSilence else { return false }
+        transport.close(handle)
+        responder.notifyClosed(handle)
+        waiters.finishTry(handle)
+        return true
+    }
+
+    /// Responds with an error to a request that was taken out of the waiters.
+    func fail(_ waiter: Waiter, _ outage: StalenessPolicy.Outage) {
+        let handle = waiter.handle
+        cancel(waiter)
+        transport.watch(handle, false)
+        switch waiter.cause {
+        case .change(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
+        case .turn(_, let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
+        case .end(let request, let plan, _):
+            // The majority may have granted it meanwhile.
+            responder.reject(handle, .outcomeUnknown, plan.traits, detail: outage.detail, requestID: request)
+        default: preconditionFailure("the request does not wait for replicated state")
+        }
+    }
+
+    /// Answers once it is known what became of a message, or the client's patience is over.
+    func awaitDelivery(of id: RequestID, _ plan: MessagePlan, on handle: RequestHandle) {
+        outbox.await(id)
+        park(handle, .delivery(plan, id), until: now + (plan.wait ?? .zero), plan.traits)
+        waiters.wake(.delivery(id))
+    }
+}

@@ -1,0 +1,71 @@
+import API
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+import Watches
+
+/// Decides when this node is too far behind to keep clients waiting for changes.
+final class StalenessPolicy: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private var limits: StalenessLimits
+
+    init(environment: NodeEnvironment, core: ReplicaCore) {
+        self.environment = environment
+        self.core = core
+        limits = StalenessLimits(electionTimeout: environment.configuration.electionTimeout)
+    }
+
+    var minTimeout: Instant.Span { limits.minimum }
+    var nextCheck: Instant { limits.deadline(currentAsOf: permanentOutage == nil ? currentAsOf : .zero) }
+
+    func recordCheck() { limits.didCheck(at: now) }
+    func set(maxLag: Instant.Span?, on handle: RequestHandle) { limits.set(maxLag: maxLag, on: handle) }
+    func maxLag(on handle: RequestHandle) -> Instant.Span? { limits.maxLag(on: handle) }
+
+    /// Why a waiting client is sent to another node.
+    typealias Outage = (code: ProblemCode, detail: String)
+
+    /// Why the node does not serve replicated state, however current its copy is; nil if it does.
+    var permanentOutage: Outage? {
+        if let outOfService = core.outOfService {
+            return (.outOfService, outOfService.message(node: configuration.name))
+        }
+        return core.node.isRemoved
+            ? (.noLeader, "this node \(PeerValidator.removalMessage): ask another one") : nil
+    }
+
+    /// When this node's copy was last known to be current. A leader without a quorum steps down.
+    private var currentAsOf: Instant {
+        // `inout`, because reading the property would copy the node.
+        func read(_ node: inout Node) -> Instant? {
+            node.replica.raft.isReady ? now : node.replica.currentAsOf
+        }
+        return read(&core.node) ?? environment.startedAt
+    }
+
+    /// The time for bookmarks: changes after it may be unknown here.
+    var bookmarkTime: WallTime {
+        WallTime(milliseconds: wall.milliseconds - max(0, (now - currentAsOf).milliseconds))
+    }
+
+    /// Returns why a client with this `max_lag` cannot go on waiting here, or nil if it can.
+    func outage(maxLag: Instant.Span?) -> Outage? {
+        if let permanentOutage = permanentOutage { return permanentOutage }
+        let lag = now - currentAsOf
+        guard limits.isExceeded(by: lag, maxLag: maxLag) else { return nil }
+        return (
+            lag < limits.maximum ? .tooStale : .noQuorum,
+            "no leader has confirmed this node's state for \(lag.milliseconds) ms: ask another node"
+        )
+    }
+}
+
+extension Freshness {
+    /// The `max_lag` of a stale read.
+    var maxLag: Instant.Span? {
+        if case .stale(let maxLag, _) = level { maxLag } else { nil }
+    }
+}

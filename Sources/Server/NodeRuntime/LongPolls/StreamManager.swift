@@ -1,0 +1,92 @@
+import API
+import HTTP
+import Primitives
+import Store
+import WatchProtocol
+
+/// Starts response streams, and sends each one what its `StreamSource` has that is new.
+final class StreamManager: LoopComponent {
+    let environment: NodeEnvironment
+    private let transport: any ClientTransport
+    private let streams: Streams
+    private let datagrams: Datagrams
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let rateLimits: RateLimitEnforcer
+    private let notifier: InboxNotifier
+    let lockStates = SeatLines()
+
+    init(
+        environment: NodeEnvironment, transport: any ClientTransport, streams: Streams, datagrams: Datagrams,
+        buffers: ResponseBuffers, responder: Responder, rateLimits: RateLimitEnforcer, notifier: InboxNotifier
+    ) {
+        self.environment = environment
+        self.transport = transport
+        self.streams = streams
+        self.datagrams = datagrams
+        self.buffers = buffers
+        self.responder = responder
+        self.rateLimits = rateLimits
+        self.notifier = notifier
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in streams.deadline }
+        scheduler.on(.deliver) { [self] in sendDue() }
+        scheduler.onRequestClosed { [self] in streams.remove($0) }
+    }
+
+    /// Begins a stream; its first lines come at the end of the turn.
+    func begin(
+        _ source: any StreamSource, _ head: consuming HTTP.Response, limit: Int?, wait: Instant.Span?,
+        _ traits: RequestTraits, on handle: RequestHandle
+    ) {
+        guard sendHead(handle, head, traits, isFull: streams.isFull) else { return }
+        let format: WatchFormat = traits.flags.contains(.events) ? .events : .lines
+        streams.add(handle, source, format: format, most: limit, wait: wait, at: now)
+    }
+
+    /// Sends the head of a stream. False if that is all: the client is refused, or gone, or wanted no more.
+    func sendHead(
+        _ handle: RequestHandle, _ head: consuming HTTP.Response, _ traits: RequestTraits, isFull: Bool
+    ) -> Bool {
+        let isStopping = environment.isDraining
+        if isStopping || isFull {
+            responder.reject(handle, isStopping ? .shuttingDown : .tooManyWatchers, traits)
+            return false
+        }
+        if traits.flags.contains(.isHead) {
+            responder.send(handle, head)
+            return false
+        }
+        guard rateLimits.mayBegin(.watch, on: handle, traits) else { return false }
+        responder.recordResponse(on: handle, head)
+        responder.addHeaders(to: &head, for: handle)
+        guard transport.beginStream(handle, head) else { return false }
+        transport.expectLife(of: handle, within: .seconds(120))
+        return true
+    }
+
+    /// Tells the streams what they do not know yet.
+    private func sendDue() {
+        if datagrams.events.takeNews() { streams.stir(.events) }
+        notifier.wakeInboxReaders()
+        guard streams.deadline <= now else { return }
+        lockStates.beginTurn()
+        for handle in streams.takeDue(at: now) {
+            let step = streams.step(
+                handle,
+                canTake: transport.outputCount(of: handle) <= Streams.unsent
+                    && buffers.mayBuffer(0, on: handle),
+                isStopping: environment.isDraining, at: now)
+            guard let step else { continue }
+            if !step.lines.isEmpty, !transport.write(handle, step.lines) {
+                streams.remove(handle)
+                transport.endStream(handle)
+                continue
+            }
+            step.source.wasTold()
+            if step.isOver { transport.endStream(handle, step.farewell) }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+import API
+import HTTP
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Watches
+
+/// Serves watches of keys: `WatchTable` decides what to send, and this class sends it.
+final class WatchManager: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let staleness: StalenessPolicy
+    private let streamer: StreamManager
+    /// Streams of changes.
+    private(set) var table: WatchTable
+    private var effects: [WatchEffect] = []
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
+        staleness: StalenessPolicy, streamer: StreamManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.buffers = buffers
+        self.responder = responder
+        self.permissions = permissions
+        self.staleness = staleness
+        self.streamer = streamer
+        table = WatchTable(at: environment.startedAt)
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in deadline }
+        scheduler.on(.deliver) { [self] in sendDue() }
+        scheduler.onRequestClosed { [self] in remove($0) }
+    }
+
+    private var deadline: Instant {
+        // `inout`, because reading the property would copy the table.
+        func deadline(of table: inout WatchTable) -> Instant { table.deadline }
+        // Watches rest while history is behind, and the replica has a deadline for that.
+        return core.node.replica.keyspace.isHistoryComplete ? deadline(of: &table) : .never
+    }
+
+    var isEmpty: Bool { table.isEmpty }
+    var handles: [RequestHandle] { table.tokens.map { RequestHandle(rawValue: $0) } }
+
+    func format(of handle: RequestHandle) -> WatchFormat? { table.format(of: handle.rawValue) }
+    func remove(_ handle: RequestHandle) { table.remove(handle.rawValue) }
+
+    /// Begins a stream.
+    func begin(
+        _ handle: RequestHandle, _ head: consuming Response, _ request: WatchRequest, _ plan: ReadPlan
+    ) {
+        guard streamer.sendHead(handle, head, plan.traits, isFull: table.isFull) else { return }
+        staleness.set(maxLag: plan.freshness.maxLag, on: handle)
+        transport.limitUnsent(handle, to: Self.unsentInKernel)
+        var request = request
+        permissions.restrict(&request, on: handle)
+        table.add(
+            handle.rawValue, request, in: permissions.visibleKeyspace(on: handle), at: now,
+            wall: staleness.bookmarkTime,
+            into: &effects)
+        performEffects()
+        // The response's head is still in the buffer, so a large first line has to wait for it.
+        reportUnsent(on: handle)
+    }
+
+    /// Gives all streams what they are due. They go by the history, and wait until that is complete.
+    private func sendDue() {
+        guard !table.isEmpty, core.node.replica.keyspace.isHistoryComplete else { return }
+        for token in table.asking() { reportUnsent(on: RequestHandle(rawValue: token)) }
+        table.step(core.node.replica.keyspace, at: now, wall: staleness.bookmarkTime, into: &effects)
+        performEffects()
+    }
+
+    /// Tells the watches how much waits to be written to a connection. If that is too much, they hear of it
+    /// again when all of it is written.
+    func reportUnsent(on handle: RequestHandle) {
+        if table.report(handle.rawValue, unsent: transport.outputCount(of: handle)) {
+            transport.reportDrain(of: handle)
+        }
+    }
+
+    /// Bytes of a stream that the kernel may hold without having sent them. By itself it would take megabytes
+    /// for each client that does not read, all of which would have to be written first.
+    private static var unsentInKernel: Int32 { 32 << 10 }
+
+    /// Ends all streams: the node stops.
+    func endAll() {
+        table.endAll(at: now, wall: staleness.bookmarkTime, into: &effects)
+        performEffects()
+    }
+
+    private func performEffects() {
+        for effect in effects {
+            switch effect {
+            case .send(let token, let piece):
+                let handle = RequestHandle(rawValue: token)
+                if !buffers.mayBuffer(piece.count, on: handle) || !transport.write(handle, piece) {
+                    abort(handle)
+                }
+            case .end(let token):
+                transport.endStream(RequestHandle(rawValue: token))
+            case .compacted(let token, let format, let compact, let current):
+                let line = responder.api.compactedLine(
+                    compact, current, format, context: core.responseContext())
+                transport.endStream(RequestHandle(rawValue: token), line)
+            }
+        }
+        effects.removeAll(keepingCapacity: true)
+    }
+
+    /// Ends a stream whose piece was not written: the connection is gone, or too much is unsent.
+    private func abort(_ handle: RequestHandle) {
+        guard let format = table.format(of: handle.rawValue) else {
+            // The table has finished with the stream, whose clean end would hide the missing piece.
+            guard transport.isStreaming(handle) else { return }
+            transport.close(handle)
+            return responder.notifyClosed(handle)
+        }
+        table.remove(handle.rawValue)
+        let line = responder.api.slowConsumerLine(format, context: core.responseContext())
+        transport.endStream(handle, line)
+    }
+}

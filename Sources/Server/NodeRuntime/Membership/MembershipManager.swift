@@ -1,0 +1,156 @@
+import API
+import Clocks
+import Consensus
+import Gossip
+import HTTP
+import JSON
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import WatchProtocol
+import Watches
+import Wire
+
+/// Makes everything that deals with peers follow the members that consensus has agreed on, and bootstraps the
+/// member list.
+final class MembershipManager: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let datagrams: Datagrams
+    private let peerChannel: any PeerChannel
+    private let serverSecrets: ServerSecrets?
+    private let responder: Responder
+    private let submitter: CommandSubmitter
+    private let formatLevels: FormatLevelManager
+    private let peerAuth: PeerAuthenticator
+    private let peerConnections: PeerConnections
+    private var resolver: AddressFinder
+    /// Not before then are the members written down again.
+    private var nextBootstrap = Instant.zero
+    /// How many changes of the members all that knows peers has followed.
+    private var appliedChanges: UInt64 = 0
+    /// Who belongs to the cluster no more, and was not told yet.
+    private var departed: [Roster.Member] = []
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams, peerChannel: any PeerChannel,
+        serverSecrets: ServerSecrets?, responder: Responder, submitter: CommandSubmitter,
+        formatLevels: FormatLevelManager, peerAuth: PeerAuthenticator, peerConnections: PeerConnections,
+        resolver: AddressFinder
+    ) {
+        self.environment = environment
+        self.core = core
+        self.datagrams = datagrams
+        self.peerChannel = peerChannel
+        self.serverSecrets = serverSecrets
+        self.responder = responder
+        self.submitter = submitter
+        self.formatLevels = formatLevels
+        self.peerAuth = peerAuth
+        self.peerConnections = peerConnections
+        self.resolver = resolver
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in bootstrapDeadline }
+        scheduler.on(.timers) { [self] in if bootstrapDeadline <= now { bootstrapMembers() } }
+        scheduler.on(.beforeEffects) { [self] in
+            if core.node.memberChanges != appliedChanges { update() }
+            if !departed.isEmpty { notifyRemoved() }
+        }
+    }
+
+    /// Lets all that deals with peers follow the links that the node has now; one of them may be to somebody
+    /// who was met just now.
+    private func update(with newPeer: ClusterMember? = nil) {
+        appliedChanges = core.node.memberChanges
+        let before = roster.peers
+        // Others have links, too: the state does not say yet who they are, or that they are gone.
+        var members = core.node.replica.members
+        let isKnown = !members.isEmpty
+        let others = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) } + [newPeer]
+        members += others.compactMap(\.self).filter { other in
+            let hasLink = core.node.linkPlace(other.id) != nil || (other.id == roster.own && !isKnown)
+            return hasLink && !members.contains { $0.id == other.id }
+        }
+        members.sort { $0.id < $1.id }
+        for member in environment.roster.follow(members) where member.id != roster.own { resolve(member) }
+        serverSecrets?.follow(roster)
+        responder.updateMemberNames()
+        peerAuth.updatePeers()
+        let peers = roster.peers
+        guard peers.map(\.id) != before.map(\.id) else { return }
+        let indices = peers.map { peer in before.firstIndex { $0.id == peer.id } }
+        formatLevels.reorderPeers(indices)
+        peerConnections.reorder(indices)
+        datagrams.follow(roster, at: now)
+        for old in before where roster.member(old.id) == nil {
+            resolver.forget(old.id)
+            departed.append(old)
+            report(.member("\(old.name) belongs to the cluster no more"))
+        }
+        for peer in peers where !before.contains(where: { $0.id == peer.id }) {
+            report(.member("\(peer.name) at \(peer.url) belongs to the cluster now"))
+            resolve(peer)
+        }
+    }
+
+    /// When this node, as leader, writes down the members that the nodes were started with: once all of them
+    /// know of such a list.
+    private var bootstrapDeadline: Instant {
+        let isDue =
+            core.node.replica.keyspace.memberList.version == 0 && core.node.replica.raft.role == .leader
+            && core.node.replica.keyspace.agreedLevel >= .members
+        return isDue ? nextBootstrap : .never
+    }
+
+    private func bootstrapMembers() {
+        // It may not succeed at once.
+        nextBootstrap = now + .seconds(1)
+        let members = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
+        submitter.submitInternal(.act(AnyAction(FoundMembers { $0.members = members })))
+    }
+
+    /// Tells those who have gone: their clients should not wait for them to find out.
+    private func notifyRemoved() {
+        for old in departed {
+            let envelope = core.node.envelope([], 0, to: old.id)
+            let url = old.url + "/peer/messages?" + PeerValidator.removalQuery
+            _ = peerChannel.post(.send(peer: old.id, batch: 0, url: url, body: envelope.encode()))
+        }
+        departed = []
+    }
+
+    /// Somebody speaks for the cluster whom this node does not know: it was away while the members changed,
+    /// or has lost its disk. False if that one was removed, or does not say where it is.
+    func addUnknownPeer(_ peer: NodeID, at url: String?) -> Bool {
+        guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }), core.node.meet(peer) else {
+            return false
+        }
+        update(with: ClusterMember(id: peer, name: "\(peer)", url: url))
+        return true
+    }
+
+    /// A peer was not reached, or somebody else was: its name may stand for another address by now, or it has
+    /// moved.
+    func relocate(_ peer: NodeID) {
+        resolver.lookAgain(for: peer)
+        if environment.roster.turn(peer, at: now) != nil, let member = roster.member(peer) { resolve(member) }
+    }
+
+    /// From now on a peer is where the roster says.
+    private func resolve(_ peer: Roster.Member) {
+        // What is known of the old place would pass for the new one.
+        _ = peerChannel.post(.forget(peer.id))
+        peerAuth.updatePeers()
+        do throws(SystemError) {
+            try resolver.seek(peer.id, at: peer.url)
+        } catch {
+            report(.warning("\(peer.name) can't be looked for at \(peer.url): \(error)"))
+        }
+    }
+}

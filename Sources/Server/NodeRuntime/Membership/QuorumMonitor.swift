@@ -1,0 +1,104 @@
+import API
+import Consensus
+import Gossip
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Wire
+
+/// Works out which members are unreachable, and explains the errors that a missing quorum causes.
+final class QuorumMonitor: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let datagrams: Datagrams
+    private let lagTracker: ReplicaLagTracker
+
+    init(environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams, lagTracker: ReplicaLagTracker)
+    {
+        self.environment = environment
+        self.core = core
+        self.datagrams = datagrams
+        self.lagTracker = lagTracker
+    }
+
+    /// Returns a more specific detail for a problem than its catalogue entry has, if this node knows one.
+    func detail(for code: ProblemCode) -> String? {
+        switch code {
+        case .noLeader, .noQuorum:
+            if core.node.isRemoved { return "this node \(PeerValidator.removalMessage): ask another one" }
+            let vote = core.missingVote.map { "\(configuration.name) has no vote yet: \($0)" }
+            let causes = [failureReason, vote].compactMap(\.self)
+            return causes.isEmpty ? nil : causes.joined(separator: "; ")
+        case .outcomeUnknown: return failureReason.map { "the write may yet take effect; \($0)" }
+        case .tooStale: return failureReason.map { "this node's copy is too old; \($0)" }
+        default: return nil
+        }
+    }
+
+    /// Why this node has no quorum; nil if it reaches one, or hears a leader that does.
+    var failureReason: String? {
+        let leader = core.node.replica.raft.leader
+        let contact = core.node.replica.raft.lastLeaderContact
+        if core.node.isRemoved || contact.map({ now - $0 <= configuration.electionTimeout * 2 }) == true {
+            return nil
+        }
+        var check = QuorumCheck(
+            configuration: core.node.replica.raft.configuration, own: roster.own,
+            unreachable: unreachableMembers)
+        // Without a leader, only nodes that abstain report themselves as late.
+        if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([roster.own]) }
+        if core.missingVote != nil { check.abstaining.insert(roster.own) }
+        return check.failure { name(of: $0) }
+    }
+
+    /// The members that do not answer this node, over TCP or by gossip.
+    var unreachableMembers: Set<NodeID> {
+        let gossip = datagrams.membership.view(at: now).members
+        let alive = Set(gossip.filter { $0.state == .alive && $0.incarnation.process != 0 }.map(\.id))
+        // A follower sends only to its leader, so its other links say nothing about the present.
+        let contactsAll = core.node.replica.raft.role != .follower
+        let leader = core.node.replica.raft.leader
+        let lastCurrent = core.node.replica.currentAsOf ?? environment.startedAt
+        var unreachable: Set<NodeID> = []
+        for link in core.node.links {
+            let silence = now - max(link.lastHeard ?? .zero, lastCurrent)
+            let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
+            // Without a leader it is a follower only between its attempts to reach everyone.
+            let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
+            if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
+        }
+        return unreachable
+    }
+
+    private func wasHeardRecently(_ peer: NodeID) -> Bool {
+        guard let index = core.node.linkPlace(peer), !core.node.links[index].isFailing,
+            let heard = core.node.links[index].lastHeard
+        else { return false }
+        return now - heard <= configuration.electionTimeout * 2
+    }
+
+    /// Why a change would leave too few members to decide, as far as this node sees; nil if it would not.
+    func quorumRisk(in operation: Store.Operation) -> String? {
+        guard case .coordinate(.act(let action)) = operation, let change = action.value as? ChangeMembers
+        else { return nil }
+        var list = core.node.replica.keyspace.memberList
+        // What can't be done is refused in the log.
+        guard (try? change.change(&list)) != nil else { return nil }
+        let present = core.node.replica.raft.configuration.voters
+        let voters = list.staying.filter { $0.part == .voter }
+        // Who comes has its vote only once it holds everything.
+        let failing = core.node.links.filter(\.isFailing).map(\.id)
+        let living = Set(datagrams.membership.living + [roster.own]).subtracting(failing)
+        let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }
+        guard Set(voters.map(\.id)) != Set(present), missing.count > (voters.count - 1) / 2 else {
+            return nil
+        }
+        let names = missing.map(\.name).joined(separator: ", ")
+        return
+            "\(names) can't be reached, and of \(voters.count) that would decide \(voters.count / 2 + 1) are "
+            + "needed"
+    }
+}

@@ -1,0 +1,63 @@
+import API
+import Clocks
+import Consensus
+import Gossip
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+
+/// Starts a global snapshot for a client, and responds when it is complete.
+final class GlobalSnapshotHandler: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let waiters: Waiters
+    private let datagrams: Datagrams
+    private let responder: Responder
+    private let snapshotRecorder: GlobalSnapshotRecorder
+    private let nodeStatus: () -> NodeStatus
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, datagrams: Datagrams,
+        responder: Responder, snapshotRecorder: GlobalSnapshotRecorder, nodeStatus: @escaping () -> NodeStatus
+    ) {
+        self.environment = environment
+        self.core = core
+        self.waiters = waiters
+        self.datagrams = datagrams
+        self.responder = responder
+        self.snapshotRecorder = snapshotRecorder
+        self.nodeStatus = nodeStatus
+    }
+
+    /// Answers who wants a snapshot, or begins it if none that this node began is under way.
+    func resume(_ plan: LocalPlan, _ begun: CutID?, _ waiter: Waiter, isOver: Bool) {
+        var id = begun
+        if id == nil, !isOver {
+            // Who is taken for dead by mistake objects within seconds: until then it is waited for.
+            let members = datagrams.membership.view(at: now).members
+            let absent = members.filter { $0.state > .suspect && now - $0.since > .seconds(5) }.map(\.id)
+            id = datagrams.links.beginCut(without: Set(absent), at: now)
+            snapshotRecorder.recordPending()
+        }
+        guard isOver || id.map({ datagrams.links.cuts.isComplete($0) }) == true else {
+            var waiter = waiter
+            waiter.cause = .snapshot(plan, id)
+            return waiters.insert(waiter)
+        }
+        guard let id, let record = datagrams.links.endCut(id, at: now) else {
+            return responder.reject(
+                waiter.handle, .overloaded, plan.traits, detail: "other snapshots took all the time")
+        }
+        // Another client may wait for its turn.
+        waiters.isStirred = true
+        var status = nodeStatus()
+        let registered = record.missing.isEmpty ? [] : core.node.replica.keyspace.participants(limit: .max)
+        status.snapshot = GlobalSnapshot(record, roster, registered, at: wall)
+        responder.send(
+            waiter.handle,
+            responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
+    }
+}

@@ -1,0 +1,171 @@
+import API
+import Clocks
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// How far somebody has read an inbox.
+struct InboxPlace {
+    /// The number of the last logged message.
+    var number: UInt64 = 0
+    /// The order of the last other one.
+    var order: UInt64 = 0
+}
+
+/// Messages that are about to be shown.
+struct NextMessages {
+    var logged: [LoggedMessage] = []
+    var others: [Inbox.Message] = []
+    /// All of them, as they are shown.
+    var items: [NodeStatus.InboxItem] = []
+}
+
+/// Reads and acknowledges the messages in a local inbox. Logged messages are stored in the replicated state,
+/// so removing them takes a command.
+final class InboxReader: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let inboxes: Inboxes
+    private let datagrams: Datagrams
+    private let clocks: ClockService
+    private let submitter: CommandSubmitter
+    private let directory: ParticipantDirectory
+    private let snapshotRecorder: GlobalSnapshotRecorder
+    private let receiver: MessageReceiver
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, inboxes: Inboxes, datagrams: Datagrams,
+        clocks: ClockService, submitter: CommandSubmitter, directory: ParticipantDirectory,
+        snapshotRecorder: GlobalSnapshotRecorder, receiver: MessageReceiver
+    ) {
+        self.environment = environment
+        self.core = core
+        self.inboxes = inboxes
+        self.datagrams = datagrams
+        self.clocks = clocks
+        self.submitter = submitter
+        self.directory = directory
+        self.snapshotRecorder = snapshotRecorder
+        self.receiver = receiver
+    }
+
+    /// Whether a question about an inbox is to be answered now: there is something in it, or it is elsewhere.
+    func isReady(for plan: LocalPlan) -> Bool {
+        guard case .inbox(let query) = plan.view else { return true }
+        let name = directory.inboxName(query.participant)
+        return !inboxes[name].first(1, channel: query.channel).isEmpty
+            || !loggedMessages(in: name, query, limit: 1).isEmpty
+            || directory.home(of: query.participant) != roster.own
+    }
+
+    func fill(_ status: inout NodeStatus, _ query: InboxQuery) {
+        let name = directory.inboxName(query.participant)
+        let next = next(in: name, query, limit: query.max)
+        status.inboxItems = next.items
+        if query.takes { remove(next, from: name) }
+        status.inboxDepth = depth(of: name)
+    }
+
+    /// The next messages of an inbox that are wanted, which are about to be shown: logged ones first.
+    func next(
+        in name: String, _ query: InboxQuery, after last: InboxPlace = InboxPlace(), limit: Int
+    ) -> NextMessages {
+        snapshotRecorder.recordLogged(in: name)
+        var next = NextMessages()
+        next.logged = loggedMessages(in: name, query, after: last.number, limit: limit)
+        observeSenders(next.logged)
+        next.others = inboxes[name].first(
+            limit - next.logged.count, channel: query.channel, after: last.order)
+        next.items = next.logged.map { .init(Spoken($0, to: name), at: $0.sentAt, order: $0.number) }
+        next.items += next.others.map { message in
+            var item = NodeStatus.InboxItem(Spoken(message.note, message.stamp), at: message.arrived)
+            item.isDuplicate = message.isDuplicate
+            return item
+        }
+        let ids = next.logged.map(\.id) + next.others.map(\.note.id)
+        for (index, count) in inboxes.show(ids, of: name, takes: query.takes).enumerated() {
+            next.items[index].attempt = count
+        }
+        return next
+    }
+
+    /// Takes messages out that are shown.
+    func remove(_ visible: NextMessages, from name: String) {
+        if !visible.others.isEmpty {
+            receiver.settle(inboxes.change(name) { $0.remove(visible.others) }, in: name, .taken)
+        }
+        if !visible.logged.isEmpty { removeLogged(visible.logged.map(\.number), from: name, for: nil) }
+    }
+
+    /// How many messages wait in an inbox.
+    func depth(of name: String) -> Int {
+        inboxes[name].messages.count + core.node.replica.keyspace.loggedCount(in: name)
+            - inboxes.taking(from: name).count
+    }
+
+    /// Takes a message out of an inbox, or all up to it; answers how many there were.
+    func acknowledge(_ id: String, of participant: String, andAllBefore: Bool) -> Int {
+        let name = directory.inboxName(participant)
+        guard let order = inboxes[name].order(of: id) else { return 0 }
+        let taken = inboxes.change(name) { $0.remove(upTo: order, alone: !andAllBefore) }
+        receiver.settle(taken, in: name, .taken)
+        return taken.count
+    }
+
+    /// The first logged messages of an inbox that are wanted, but for those that are being taken out.
+    private func loggedMessages(
+        in name: String, _ query: InboxQuery, after last: UInt64 = 0, limit: Int
+    ) -> [LoggedMessage] {
+        let removal = inboxes.taking(from: name)
+        guard core.node.replica.keyspace.loggedCount(in: name) > removal.count else { return [] }
+        return core.node.replica.keyspace.loggedMessages(in: name, after: last, limit: limit) { message in
+            !removal.contains(message.number) && (query.channel ?? message.channel) == message.channel
+        }
+    }
+
+    /// Logged messages are about to be shown: sets the clocks after those of their senders, and records the
+    /// state of this node first for snapshots that one of them comes after.
+    private func observeSenders(_ messages: [LoggedMessage]) {
+        for message in messages {
+            let context = LoggedContext(message.context)
+            // A clock that is too far ahead is reported by those who hear it over links.
+            try? clocks.observe(context.stamp)
+            let age = Instant.Span.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
+            if age < datagrams.links.cuts.options.patience { datagrams.links.take(context.letter, at: now) }
+        }
+        snapshotRecorder.recordPending()
+    }
+
+    /// Has logged messages taken out of an inbox. They are not shown meanwhile, and come back if it fails.
+    private func removeLogged(
+        _ numbers: [UInt64], from name: String, for client: (handle: RequestHandle, plan: LocalPlan)?
+    ) {
+        inboxes.beginTaking(numbers, from: name)
+        let token = core.pending.insert(.taking(.init(inbox: name, numbers: numbers, client: client)))
+        submitter.submit(
+            .coordinate(.participant(.take(inbox: name, numbers))), token: token,
+            id: core.nextRequestID(), deadline: now + (client?.plan.freshness.timeout ?? .seconds(5)),
+            on: client?.handle)
+    }
+
+    /// Has the logged message with this id taken out, or all up to it, and answers then. Answers false if
+    /// there is none.
+    func acknowledge(
+        logged id: String, of participant: String, andAllBefore: Bool, for plan: LocalPlan,
+        on handle: RequestHandle
+    ) -> Bool {
+        let name = directory.inboxName(participant)
+        var numbers: [UInt64] = []
+        var isFound = false
+        _ = core.node.replica.keyspace.loggedMessages(in: name, limit: 1) { message in
+            isFound = message.id.description == id
+            if isFound || andAllBefore { numbers.append(message.number) }
+            return isFound
+        }
+        guard isFound else { return false }
+        removeLogged(numbers, from: name, for: (handle, plan))
+        return true
+    }
+}

@@ -1,0 +1,176 @@
+import API
+import Clocks
+import HTTP
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+import TLS
+
+/// Puts incoming messages into the local inboxes, and sends receipts to their senders.
+final class MessageReceiver: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let waiters: Waiters
+    private let inboxes: Inboxes
+    private let outbox: Outbox
+    private let datagrams: Datagrams
+    private let tracer: RequestTracer
+    private let clocks: ClockService
+    private let directory: ParticipantDirectory
+    private let snapshotRecorder: GlobalSnapshotRecorder
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes, outbox: Outbox,
+        datagrams: Datagrams, tracer: RequestTracer, clocks: ClockService, directory: ParticipantDirectory,
+        snapshotRecorder: GlobalSnapshotRecorder
+    ) {
+        self.environment = environment
+        self.core = core
+        self.waiters = waiters
+        self.inboxes = inboxes
+        self.outbox = outbox
+        self.datagrams = datagrams
+        self.tracer = tracer
+        self.clocks = clocks
+        self.directory = directory
+        self.snapshotRecorder = snapshotRecorder
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.timers) { [self] in
+            for message in datagrams.links.takeHeard() { receive(message.bytes, from: message.id.origin) }
+            receiveFromLinks()
+        }
+    }
+
+    /// A message came for an inbox here; the node that it came from is told if it is refused.
+    func deliver(
+        _ message: Note, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
+    ) {
+        let message = tracer.logDelivery(of: message)
+        let name = message.recipient.isEmpty ? configuration.name : message.recipient
+        let verdict: Inboxes.Verdict
+        if directory.home(of: name) != roster.own {
+            verdict = .absent
+        } else if inboxes.put(message, into: name, stamp, from: origin, mayRepeat: mayRepeat, at: wall) {
+            waiters.isStirred = true
+            return
+        } else {
+            verdict = .full
+        }
+        if let origin { sendReceipt(origin, Receipt(verdict: verdict, inbox: name, ids: [message.id])) }
+    }
+
+    private func sendReceipt(_ peer: NodeID, _ receipt: Receipt) {
+        for bytes in receipt.encoded(maxBytes: Link.longestMessage) {
+            datagrams.links.acknowledge(bytes, to: peer, at: now)
+        }
+    }
+
+    /// Tells those who sent these messages what became of them.
+    func settle(_ messages: [Inbox.Message], in name: String, _ verdict: Inboxes.Verdict) {
+        inboxes.forget(messages.map(\.note.id), of: name)
+        var receipts: [NodeID: [RequestID]] = [:]
+        for message in messages {
+            if let origin = message.origin {
+                receipts[origin, default: []].append(message.note.id)
+            } else {
+                _ = outbox.settle(message.note.id, verdict, in: name, of: roster.own, at: wall)
+            }
+        }
+        for (peer, ids) in receipts { sendReceipt(peer, Receipt(verdict: verdict, inbox: name, ids: ids)) }
+    }
+
+    /// Takes what came over links for inboxes, and what became of what was sent.
+    private func receiveFromLinks() {
+        for event in datagrams.links.takeNews() {
+            switch event {
+            case .parcel(let bytes, let peer, let mayRepeat): receive(bytes, from: peer, mayRepeat: mayRepeat)
+            case .process(let process, let peer):
+                datagrams.links.meet(process, of: peer)
+                snapshotRecorder.recordPending()
+            case .cut(let bytes, let peer):
+                datagrams.links.hear(cut: bytes, from: peer, at: now)
+                snapshotRecorder.recordPending()
+            case .repeated(let number, let attempts, let peer):
+                outbox.repeated(number, attempts: attempts, to: peer)
+            case .ended(let number, let outcome, let peer): outbox.end(number, outcome, to: peer, at: wall)
+            case .receipt(let bytes, let peer):
+                guard let receipt = Receipt(bytes) else { break }
+                for id in receipt.ids {
+                    let numbers = outbox.settle(id, receipt.verdict, in: receipt.inbox, of: peer, at: wall)
+                    for number in numbers { datagrams.links.stop(number, to: peer) }
+                }
+            }
+        }
+    }
+
+    /// A message came over a link: puts it into the inbox, and sets the clocks after its sender's.
+    private func receive(_ bytes: [UInt8], from peer: NodeID, mayRepeat: Bool = false) {
+        guard let stampedMessage = Spoken(bytes) else { return }
+        let inbox = stampedMessage.note.recipient.isEmpty ? configuration.name : stampedMessage.note.recipient
+        datagrams.links.noteForCuts(stampedMessage, to: inbox, from: peer, at: now)
+        snapshotRecorder.recordPending()
+        clocks.observe(stampedMessage.stamp, from: peer)
+        deliver(
+            stampedMessage.note, stampedMessage.stamp,
+            from: stampedMessage.note.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
+    }
+
+    /// A participant came, went or moved: what it had here ends unless this is its home.
+    func participantChanged(_ name: String) {
+        guard directory.home(of: name) != roster.own else { return }
+        settle(inboxes.close(name), in: name, .absent)
+        // Who waits for its messages is told where it is.
+        inboxes.stir(name)
+    }
+
+    /// The state was replaced: what became of logged messages meanwhile is told by whether they are there.
+    func stateReplaced() {
+        snapshotRecorder.recordAllLogged()
+        for (number, inbox, until) in outbox.expectedLogged
+        where !core.node.replica.keyspace.hasLoggedMessage(number, in: inbox) {
+            outbox.end(logged: number, wasTaken: wall < until, at: wall)
+        }
+    }
+}
+
+/// What became of messages in an inbox, as its node tells the one that they came from. Its form: the verdict,
+/// the inbox as a sized text, and the ids, sixteen bytes each.
+struct Receipt {
+    var verdict: Inboxes.Verdict
+    var inbox: String
+    var ids: [RequestID]
+
+    init(verdict: Inboxes.Verdict, inbox: String, ids: [RequestID]) {
+        (self.verdict, self.inbox, self.ids) = (verdict, inbox, ids)
+    }
+
+    /// In pieces of so many bytes at most.
+    func encoded(maxBytes: Int) -> [[UInt8]] {
+        let count = (maxBytes - inbox.utf8.count - 8) / 16
+        return stride(from: 0, to: ids.count, by: count).map { start in
+            var writer = ByteWriter(capacity: maxBytes)
+            writer.byte(verdict.rawValue)
+            writer.string(inbox)
+            for id in ids[start..<min(start + count, ids.count)] {
+                writer.fixed(id.high)
+                writer.fixed(id.low)
+            }
+            return writer.take()
+        }
+    }
+
+    init?(_ bytes: ArraySlice<UInt8>) {
+        var reader = ByteReader(bytes)
+        guard let code = try? reader.byte(), let verdict = Inboxes.Verdict(rawValue: code),
+            let inbox = try? reader.string()
+        else { return nil }
+        self.init(verdict: verdict, inbox: inbox, ids: [])
+        while let high = try? reader.fixed(UInt64.self), let low = try? reader.fixed(UInt64.self) {
+            ids.append(RequestID(high: high, low: low))
+        }
+    }
+}

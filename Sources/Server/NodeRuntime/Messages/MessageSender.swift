@@ -1,0 +1,300 @@
+import API
+import Clocks
+import HTTP
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// Sends messages and broadcasts over the links between nodes, and reports what became of them.
+final class MessageSender: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let waiters: Waiters
+    private let inboxes: Inboxes
+    private let outbox: Outbox
+    private let datagrams: Datagrams
+    private let tracer: RequestTracer
+    private let clocks: ClockService
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let peerSender: PeerSender
+    private let longPolls: LongPollManager
+    private let directory: ParticipantDirectory
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes, outbox: Outbox,
+        datagrams: Datagrams, tracer: RequestTracer, clocks: ClockService, responder: Responder,
+        permissions: PermissionChecker, peerSender: PeerSender, longPolls: LongPollManager,
+        directory: ParticipantDirectory
+    ) {
+        self.environment = environment
+        self.core = core
+        self.waiters = waiters
+        self.inboxes = inboxes
+        self.outbox = outbox
+        self.datagrams = datagrams
+        self.tracer = tracer
+        self.clocks = clocks
+        self.responder = responder
+        self.permissions = permissions
+        self.peerSender = peerSender
+        self.longPolls = longPolls
+        self.directory = directory
+    }
+
+    func serveRecord(_ id: RequestID, _ traits: RequestTraits, on handle: RequestHandle) {
+        let record = readableRecord(id, on: handle)
+        responder.send(
+            handle,
+            responder.nativeAPI.render(
+                record: record, of: id, traits: traits, context: core.responseContext()))
+    }
+
+    /// Resumes a request that waits for the delivery of its message.
+    func resume(_ waiter: Waiter, plan: MessagePlan, id: RequestID, isOver: Bool) {
+        let record = outbox.record(id)
+        guard isOver || record?.isFinal ?? true else { return waiters.insert(waiter) }
+        outbox.endAwaiting(id)
+        var context = core.responseContext()
+        context.requestID = id
+        responder.send(
+            waiter.handle, responder.nativeAPI.render(awaited: plan, record: record, of: id, context: context)
+        )
+    }
+
+    /// Sends a message. Who is not known here is looked for in the newest state, unless it `isCurrent`.
+    func send(_ plan: MessagePlan, on handle: RequestHandle, isCurrent: Bool) {
+        let user = permissions.user(on: handle)
+        if let record = plan.once.flatMap({ outbox.record(under: $0.key, by: user) }) {
+            return respondToRetry(plan, record, on: handle)
+        }
+        if !isCurrent, unknownRecipient(in: plan) != nil {
+            let token = core.pending.insert(.message(handle, plan))
+            return core.step(.read(token: token, deadline: now + .seconds(5)))
+        }
+        do throws(LinkRefusal) {
+            let record = try post(plan, by: user, tracer.trace(of: handle))
+            if plan.wait != nil { return longPolls.awaitDelivery(of: record.id, plan, on: handle) }
+            var context = core.responseContext()
+            context.requestID = record.id
+            responder.send(
+                handle, responder.nativeAPI.render(message: plan, record: record, context: context))
+        } catch {
+            let maxBytes = Spoken.longestSingle
+            responder.send(
+                handle, responder.nativeAPI.tooLong(plan, most: maxBytes, context: core.responseContext()))
+        }
+    }
+
+    /// A message came again under its key: nothing is done, and its sender is told how it stands.
+    private func respondToRetry(
+        _ plan: MessagePlan, _ record: MessageRecord, on handle: RequestHandle
+    ) {
+        guard plan.once == record.once else {
+            return responder.reject(handle, .idempotencyKeyReused, plan.traits)
+        }
+        var plan = plan
+        plan.isRepeat = true
+        if plan.wait != nil { return longPolls.awaitDelivery(of: record.id, plan, on: handle) }
+        var context = core.responseContext()
+        context.requestID = record.id
+        responder.send(handle, responder.nativeAPI.render(message: plan, record: record, context: context))
+    }
+
+    /// Sends messages in their order, or none of them if one is for somebody whom nobody knows.
+    func send(
+        _ plans: [MessagePlan], _ traits: RequestTraits, on handle: RequestHandle, isCurrent: Bool
+    ) {
+        let user = permissions.user(on: handle)
+        let known = plans.map { plan in plan.once.flatMap { outbox.record(under: $0.key, by: user) } }
+        if let index = plans.indices.first(where: { known[$0] != nil && known[$0]?.once != plans[$0].once }) {
+            return responder.send(
+                handle,
+                responder.nativeAPI.reusedKey(at: index, traits: traits, context: core.responseContext()))
+        }
+        var lastNames = MessagePlan.Recipients.named([])
+        for (index, plan) in plans.enumerated() where plan.to != lastNames && known[index] == nil {
+            lastNames = plan.to
+            guard let name = unknownRecipient(in: plan) else { continue }
+            guard isCurrent else {
+                let token = core.pending.insert(.messages(handle, plans, traits))
+                return core.step(.read(token: token, deadline: now + .seconds(5)))
+            }
+            let response = responder.nativeAPI.unknownRecipient(
+                name, at: index, traits: traits, context: core.responseContext())
+            return responder.send(handle, response)
+        }
+        let trace = tracer.trace(of: handle)
+        // Only what a list never has can be too long.
+        let records = zip(plans, known).compactMap { plan, known in
+            known ?? (try? post(plan, by: user, trace))
+        }
+        responder.send(
+            handle,
+            responder.nativeAPI.render(messages: records, traits: traits, context: core.responseContext()))
+    }
+
+    /// A recipient who is not known here.
+    private func unknownRecipient(in plan: MessagePlan) -> String? {
+        guard case .named(let names) = plan.to else { return nil }
+        return names.first { directory.home(of: $0) == nil }
+    }
+
+    /// Sends a message to all of its recipients, with the clocks of the step that it is a part of, if it is;
+    /// throws only if it is too long.
+    func post(
+        _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ stepStamp: Stamp? = nil
+    ) throws(LinkRefusal) -> MessageRecord {
+        let id = core.nextRequestID()
+        if stepStamp == nil { clocks.tick() }
+        let stamp = stepStamp ?? roster.told(clocks.stamp)
+        let names: [String]
+        switch plan.to {
+        case .all: names = roster.peers.map(\.name)
+        case .named(let named): names = named
+        }
+        var record = MessageRecord(
+            id: id, delivery: plan.delivery, ordering: plan.ordering, channel: plan.channel, from: plan.from,
+            sent: wall, until: WallTime(milliseconds: wall.milliseconds + Int64(plan.ttl.milliseconds)))
+        (record.stamp, record.once, record.user) = (stamp, plan.once, user)
+        record.stamp.vector = nil
+        var deliveries: [(index: Int, node: NodeID, numbers: [UInt64])] = []
+        for (index, name) in names.enumerated() {
+            var recipient = MessageRecord.Recipient(
+                name: name, node: directory.home(of: name), state: .unknown)
+            defer {
+                recipient.step(to: recipient.state, at: wall)
+                record.recipients.append(recipient)
+            }
+            guard let destination = recipient.node else { continue }
+            let note = Note(
+                sender: plan.from, recipient: recipient.inbox, channel: plan.channel, id: id,
+                body: plan.body, trace: trace)
+            do throws(LinkRefusal) {
+                let sent = try transmit(
+                    Spoken(note, stamp, after: datagrams.links.cuts.tags), plan, to: destination)
+                recipient.state = sent.state
+                deliveries.append((index, destination, sent.numbers))
+            } catch .tooLong {
+                throw .tooLong
+            } catch {
+                recipient.state = .refused
+            }
+        }
+        outbox.add(record)
+        for delivery in deliveries {
+            outbox.expect(delivery.numbers, of: id, to: delivery.node, place: delivery.index)
+        }
+        return record
+    }
+
+    /// Sends a message to one node; answers how it stands, and under which numbers its end will be told.
+    private func transmit(
+        _ stampedMessage: Spoken, _ plan: MessagePlan, to destination: NodeID
+    ) throws(LinkRefusal) -> (state: MessageRecord.State, numbers: [UInt64]) {
+        guard destination != roster.own else {
+            let name = stampedMessage.note.recipient
+            guard inboxes.put(stampedMessage.note, into: name, stampedMessage.stamp, at: wall) else {
+                throw .full
+            }
+            return (.delivered, [])
+        }
+        var (bytes, rung) = (stampedMessage.encoded(), plan.rung)
+        if plan.delivery != .reliable {
+            let maxBytes = Spoken.longestSingle + stampedMessage.cuts.count * CutID.longest
+            bytes = stampedMessage.encoded(within: maxBytes)
+            if bytes.count > maxBytes {
+                guard plan.delivery == .unreliable else { throw .tooLong }
+                // What does not fit in a datagram goes with the peer requests: once, too. But these don't
+                // tell which snapshots they come after.
+                if stampedMessage.cuts.isEmpty {
+                    guard let index = core.node.linkPlace(destination), core.node.links[index].hasRoomForNotes
+                    else {
+                        throw .full
+                    }
+                    peerSender.send(.note(stampedMessage.note), to: destination)
+                    return (.sent, [])
+                }
+                rung = .perfect
+            }
+        }
+        let numbers = try datagrams.links.send(
+            bytes, to: destination, on: rung, expires: now + plan.ttl, at: now)
+        return (.sent, plan.delivery == .unreliable ? [] : numbers)
+    }
+
+    /// A message to all nodes that need not agree on its order.
+    func broadcast(_ plan: BroadcastPlan, on handle: RequestHandle) {
+        let id = core.nextRequestID()
+        clocks.tick()
+        let stampedMessage = Spoken(
+            Note(
+                sender: plan.sender, recipient: "", channel: plan.channel, id: id, body: plan.body),
+            roster.told(clocks.stamp), after: datagrams.links.cuts.tags)
+        var outcome = BroadcastOutcome(id: id, stamp: clocks.stamp)
+        do throws(BroadcastRefusal) {
+            _ = try datagrams.links.say(
+                stampedMessage.encoded(within: Link.longestMessage - 128), plan.abstraction.kind, at: now)
+        } catch {
+            outcome.refusal =
+                switch error {
+                case .tooLong: .tooLong(most: Link.longestMessage)
+                case .full: .full
+                }
+        }
+        var context = core.responseContext()
+        context.requestID = id
+        responder.send(
+            handle, responder.nativeAPI.render(broadcast: plan, outcome: outcome, context: context))
+    }
+
+    /// A logged message is about to be sent: with the clocks, and the snapshots that it comes after.
+    func stamped(_ plan: WritePlan) -> WritePlan {
+        clocks.tick()
+        let stamp = roster.told(clocks.stamp)
+        let cuts = datagrams.links.cuts
+        let letter = CutLetter(node: cuts.own, process: cuts.process, cuts: cuts.tags)
+        var plan = plan
+        plan.note(stamp, context: LoggedContext(stamp, letter).encoded())
+        return plan
+    }
+
+    /// A message's delivery record, if the caller sent the message or may read all of its recipients.
+    private func readableRecord(_ id: RequestID, on handle: RequestHandle) -> MessageRecord? {
+        guard let record = outbox.record(id) else { return nil }
+        let isOwn = record.user == permissions.user(on: handle)
+        let isReadable = record.recipients.allSatisfy { recipient in
+            permissions.allows(Need(.read, .participants, recipient.inbox), on: handle)
+                || isOwn && permissions.allows(Need(.write, .participants, recipient.inbox), on: handle)
+        }
+        return isReadable ? record : nil
+    }
+}
+
+extension MessagePlan {
+    /// The rung of links that promises what is asked for.
+    fileprivate var rung: LinkRung {
+        switch (delivery, ordering) {
+        case (.unreliable, _): .fairLoss
+        case (.stubborn, _): .stubborn
+        case (.reliable, .fifo): .fifo
+        // What is logged does not go over links.
+        case (.reliable, _), (.logged, _): .perfect
+        }
+    }
+}
+
+extension BroadcastAbstraction {
+    /// As links call it; what needs the log is none of theirs.
+    fileprivate var kind: BroadcastKind {
+        switch self {
+        case .bestEffort: .bestEffort
+        case .reliable: .reliable
+        case .uniform: .uniform
+        case .causal: .causal
+        case .atomic: preconditionFailure("what is said in one order goes through the log")
+        }
+    }
+}

@@ -1,0 +1,45 @@
+import API
+import Clocks
+import Consensus
+import Gossip
+import HTTP
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+
+/// Finds the node that keeps a participant's inbox.
+final class ParticipantDirectory: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+
+    init(environment: NodeEnvironment, core: ReplicaCore) {
+        self.environment = environment
+        self.core = core
+    }
+
+    /// The node that keeps an inbox, nil if nobody is called so.
+    func home(of name: String) -> NodeID? {
+        let bare = inboxName(name)
+        if let member = roster.member(named: bare) { return member.id }
+        return core.node.replica.keyspace.participant(bare).flatMap { roster.member(named: $0.home)?.id }
+    }
+
+    func inboxName(_ name: String) -> String {
+        name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
+    }
+
+    func location(of name: String) -> Whereabouts {
+        guard let home = home(of: name), let member = roster.member(home) else { return .unknown }
+        return home == roster.own ? .here : .away(node: member.name, url: member.clientURL)
+    }
+
+    /// This node and the participants whose home it is.
+    var localNames: [String] {
+        let participants = core.node.replica.keyspace.participants(limit: .max)
+        return [configuration.name]
+            + participants.filter { $0.home == configuration.name }.map(\.name)
+    }
+}

@@ -1,0 +1,204 @@
+import API
+import Clocks
+import Consensus
+import HTTP
+import Links
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WAL
+import WatchProtocol
+
+/// Serves requests for the inbox, the state and the atomic steps of a participant that lives on this node.
+final class ParticipantHandler: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let waiters: Waiters
+    private let inboxes: Inboxes
+    private let datagrams: Datagrams
+    private let tracer: RequestTracer
+    private let clocks: ClockService
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let longPolls: LongPollManager
+    private let streamer: StreamManager
+    private let directory: ParticipantDirectory
+    private let receiver: MessageReceiver
+    private let inboxReader: InboxReader
+    private let messageSender: MessageSender
+    private let nodeStatus: () -> NodeStatus
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes,
+        datagrams: Datagrams, tracer: RequestTracer, clocks: ClockService, responder: Responder,
+        permissions: PermissionChecker, longPolls: LongPollManager, streamer: StreamManager,
+        directory: ParticipantDirectory, receiver: MessageReceiver, inboxReader: InboxReader,
+        messageSender: MessageSender, nodeStatus: @escaping () -> NodeStatus
+    ) {
+        self.environment = environment
+        self.core = core
+        self.waiters = waiters
+        self.inboxes = inboxes
+        self.datagrams = datagrams
+        self.tracer = tracer
+        self.clocks = clocks
+        self.responder = responder
+        self.permissions = permissions
+        self.longPolls = longPolls
+        self.streamer = streamer
+        self.directory = directory
+        self.receiver = receiver
+        self.inboxReader = inboxReader
+        self.messageSender = messageSender
+        self.nodeStatus = nodeStatus
+    }
+
+    /// Does what is asked of the inbox or the state of a participant whose home this is. Answers false if it
+    /// was refused, or is answered later.
+    func serve(
+        _ plan: LocalPlan, _ status: inout NodeStatus, on handle: RequestHandle
+    ) -> Bool {
+        switch plan.view {
+        case .inbox(let query):
+            if let stream = query.stream {
+                self.stream(query, stream, plan.traits, on: handle)
+                return false
+            }
+            inboxReader.fill(&status, query)
+        case .acknowledge(let name, let id, let andAllBefore):
+            if inboxReader.acknowledge(
+                logged: id, of: name, andAllBefore: andAllBefore, for: plan, on: handle)
+            {
+                return false
+            }
+            status.acknowledgedCount = inboxReader.acknowledge(id, of: name, andAllBefore: andAllBefore)
+            status.inboxDepth = inboxReader.depth(of: directory.inboxName(name))
+        case .showState(let name, let json):
+            guard publishState(json, of: name) else {
+                responder.reject(handle, .quotaExceeded, plan.traits)
+                return false
+            }
+            status.participantState = inboxes.state(of: name)
+        case .step(let step):
+            do throws(StepObstacle) {
+                status.step = .success(try perform(step, on: handle))
+            } catch {
+                status.step = .failure(error)
+            }
+            status.inboxDepth = inboxReader.depth(of: directory.inboxName(step.participant))
+        case .participantState(let name, nil): status.participantState = inboxes.state(of: name)
+        case .participantState(let name, let time?):
+            do throws(PastGap) {
+                status.participantState = try state(of: name, at: time)
+            } catch {
+                status.pastGap = error
+            }
+        default: break
+        }
+        return true
+    }
+
+    /// Does a step of a participant whose home this is. Whatever could hinder it is looked for before
+    /// anything is done.
+    private func perform(
+        _ step: ParticipantStep, on handle: RequestHandle
+    ) throws(StepObstacle) -> StepOutcome {
+        let name = directory.inboxName(step.participant)
+        let (taken, missing) = inboxes[name].find(step.takes)
+        if let missing {
+            let logged = core.node.replica.keyspace.loggedMessages(in: name, limit: 1) { $0.id == missing }
+            throw logged.isEmpty ? .noMessage(missing) : .logged(missing)
+        }
+        clocks.tick()
+        var outcome = StepOutcome()
+        (outcome.stamp, outcome.takenCount) = (roster.told(clocks.stamp), taken.count)
+        let trace = tracer.trace(of: handle)
+        try check(step, outcome.stamp, trace)
+        // Nothing but what is too long for one datagram is refused here, and reliable messages may be.
+        outcome.sent = step.messages.compactMap {
+            try? messageSender.post($0, by: permissions.user(on: handle), trace, outcome.stamp).id
+        }
+        if let state = step.state {
+            _ = inboxes.show(ParticipantState(json: state, time: wall, stamp: outcome.stamp), of: name)
+        }
+        if !taken.isEmpty { receiver.settle(inboxes.change(name) { $0.remove(taken) }, in: name, .taken) }
+        waiters.isStirred = true
+        return outcome
+    }
+
+    /// Makes sure that all recipients are known, and that links and inboxes have room for all of it.
+    private func check(_ step: ParticipantStep, _ stamp: Stamp, _ trace: TraceContext?) throws(StepObstacle) {
+        var local: [Note] = []
+        var lengths: [NodeID: [Int]] = [:]
+        for message in step.messages {
+            for name in message.names {
+                guard let home = directory.home(of: name) else { throw .noRecipient(name) }
+                let note = Note(
+                    sender: message.from, recipient: directory.inboxName(name), channel: message.channel,
+                    id: .none, body: message.body, trace: trace)
+                guard home != roster.own else {
+                    local.append(note)
+                    continue
+                }
+                let stampedMessage = Spoken(note, stamp, after: datagrams.links.cuts.tags)
+                lengths[home, default: []].append(stampedMessage.encoded().count)
+                guard datagrams.links.hasRoom(for: lengths[home, default: []], to: home) else {
+                    throw .full(name)
+                }
+            }
+        }
+        if let full = inboxes.firstFull(for: local) { throw .full(full) }
+        let count = local.reduce(step.state?.count ?? 0) { $0 + Inbox.byteCount(of: $1) }
+        guard inboxes.hasRoom(for: count) else { throw .noRoom }
+    }
+
+    /// What a participant showed at a time. The clocks are set after that time first, so that it stays true:
+    /// what is asked of all participants for one time is consistent.
+    private func state(of name: String, at time: HybridTime) throws(PastGap) -> ParticipantState? {
+        do throws(ClockError) {
+            try clocks.observe(Stamp(hybrid: time))
+        } catch {
+            throw .ahead(error)
+        }
+        if let state = inboxes.state(of: name, at: time) { return state }
+        if let first = inboxes.firstState(of: name)?.stamp.hybrid { throw .forgotten(since: first) }
+        let start = HybridTime(
+            WallTime(milliseconds: wall.milliseconds - (now - environment.startedAt).milliseconds))
+        guard time >= start else { throw .forgotten(since: start) }
+        return nil
+    }
+
+    /// Shows another state of a participant; answers false if there is no room for it.
+    private func publishState(_ json: [UInt8], of name: String) -> Bool {
+        clocks.tick()
+        return inboxes.show(ParticipantState(json: json, time: wall, stamp: clocks.stamp), of: name)
+    }
+
+    /// Messages were taken out, or could not be (`code`).
+    func finishRemoval(_ removal: PendingRequest.Taking, count: Int, _ code: ProblemCode?) {
+        inboxes.endTaking(removal.numbers, from: removal.inbox)
+        if code != nil { inboxes.stir(removal.inbox) }
+        guard let (handle, plan) = removal.client else { return }
+        if let code { return responder.reject(handle, code, plan.traits) }
+        var status = nodeStatus()
+        status.whereabouts = .here
+        status.acknowledgedCount = count
+        status.inboxDepth = inboxReader.depth(of: removal.inbox)
+        responder.send(
+            handle, responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
+    }
+
+    /// Begins a stream of an inbox here.
+    private func stream(
+        _ query: InboxQuery, _ stream: InboxStream, _ traits: RequestTraits, on handle: RequestHandle
+    ) {
+        let source = InboxSource(
+            directory.inboxName(query.participant), query, stream.format, on: handle, reader: inboxReader,
+            directory: directory, longPolls: longPolls, responder: responder, core: core)
+        streamer.begin(
+            source, responder.nativeAPI.inboxStream(stream, traits: traits, context: core.responseContext()),
+            limit: stream.most,
+            wait: stream.wait, traits, on: handle)
+    }
+}

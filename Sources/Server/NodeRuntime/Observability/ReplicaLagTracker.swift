@@ -1,0 +1,32 @@
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+
+/// Tracks which members are behind, from the leader's own view and from what peers report.
+final class ReplicaLagTracker: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private var copies = CopyWatch()
+
+    init(environment: NodeEnvironment, core: ReplicaCore) {
+        self.environment = environment
+        self.core = core
+    }
+
+    /// The current view of the followers; empty unless this node leads.
+    func refresh() -> CopyWatch {
+        copies.look(at: core.node.replica.raft.peers, commit: core.node.replica.raft.commit, now: now)
+        return copies
+    }
+
+    func recordStatus(_ query: [UInt8], from peer: NodeID) { copies.hear(query, from: peer, at: now) }
+
+    var reportedByPeers: Set<NodeID> { copies.saidToBeLate(at: now) }
+
+    /// Who is behind or has no vote, as far as this node knows.
+    var laggingNodes: Set<NodeID> {
+        let lagging = copies.late.union(reportedByPeers)
+        return core.eligibility.founding == nil ? lagging : lagging.union([roster.own])
+    }
+}

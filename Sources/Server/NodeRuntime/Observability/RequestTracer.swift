@@ -1,0 +1,74 @@
+import API
+import Consensus
+import HTTP
+import Links
+import Platform
+import Primitives
+import Replication
+
+/// Creates this node's spans for requests that carry a W3C trace context, and logs them.
+final class RequestTracer: LoopComponent {
+    let environment: NodeEnvironment
+    /// The requests under way that have a trace.
+    private var traced: [RequestHandle: TracedRequest] = [:]
+    /// Makes this node's spans.
+    private var spans = SeededGenerator(seed: Entropy.seed())
+    /// When a traced request was last worth a warning.
+    private var lastWarning = Instant.zero
+
+    init(environment: NodeEnvironment) {
+        self.environment = environment
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.onRequestClosed { [self] in traced[$0] = nil }
+    }
+
+    func nextSpanID() -> UInt64 { spans.next() }
+
+    func begin(_ trace: TraceContext, method: HTTP.Method, route: RoutePlace?, on handle: RequestHandle) {
+        traced[handle] = TracedRequest(trace, span: nextSpanID(), method: method, route: route, began: now)
+    }
+
+    func trace(of handle: RequestHandle) -> TraceContext? { traced.isEmpty ? nil : traced[handle]?.trace }
+
+    /// Marks a request as waiting on purpose, so that its duration causes no warning.
+    func markParked(_ handle: RequestHandle) { traced[handle]?.isHeld = true }
+
+    /// Logs the delivery of a traced message, and returns the message with this node's span.
+    func logDelivery(of message: Note) -> Note {
+        guard let trace = message.trace else { return message }
+        var message = message
+        let span = trace.child(nextSpanID())
+        message.trace = span
+        let kind = RequestNews.Deed.delivered(from: message.sender, channel: message.channel)
+        report(.request(RequestNews(deed: kind, trace: span, parent: trace.span, requestID: "\(message.id)")))
+        return message
+    }
+
+    /// At most so often is a traced request worth a warning: clients must not be able to flood the log.
+    private static var minWarningInterval: Instant.Span { .milliseconds(10) }
+
+    /// Tells the caller of a traced request, and the log, how it went.
+    func endTrace(of handle: RequestHandle, _ response: inout Response, using native: NativeAPI) {
+        guard !traced.isEmpty, let request = traced.removeValue(forKey: handle) else { return }
+        native.add(request.trace, to: &response)
+        let id = response.fieldText("Parley-Request-Id")
+        var event = request.news(
+            status: response.status, problem: response.problem, requestID: id, at: Clock.now())
+        if event.isTrouble {
+            event.isTrouble = now - lastWarning >= Self.minWarningInterval
+            if event.isTrouble { lastWarning = now }
+        }
+        report(.request(event))
+    }
+
+    /// As the leader, this node took a traced write from a follower, or refused it.
+    func logForwardedWrite(
+        _ id: RequestID, _ trace: TraceContext, from peer: NodeID, _ reason: ForwardRefusal.Reason?
+    ) {
+        let kind = RequestNews.Deed.tookWrite(from: name(of: peer), refusal: reason.map { "\($0)" })
+        let own = trace.child(nextSpanID())
+        report(.request(RequestNews(deed: kind, trace: own, parent: trace.span, requestID: "\(id)")))
+    }
+}

@@ -1,0 +1,271 @@
+import API
+import Consensus
+import Diagnostics
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// Builds the node's status as plain values, for `/state`, `/cluster`, `/members`, `/raft` and the probes.
+final class StatusReporter: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let metrics: NodeMetrics
+    private let inboxes: Inboxes
+    private let gate: Gate
+    private let faultControl: FaultControl?
+    private let lagTracker: ReplicaLagTracker
+    private let quorum: QuorumMonitor
+    private let clocks: ClockService
+    private let formatLevels: FormatLevelManager
+    private let resources: ResourceLimitEnforcer
+    private let serviceState: OutOfServiceHandler
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes, gate: Gate,
+        faultControl: FaultControl?, lagTracker: ReplicaLagTracker, quorum: QuorumMonitor,
+        clocks: ClockService, formatLevels: FormatLevelManager, resources: ResourceLimitEnforcer,
+        serviceState: OutOfServiceHandler
+    ) {
+        self.environment = environment
+        self.core = core
+        self.metrics = metrics
+        self.inboxes = inboxes
+        self.gate = gate
+        self.faultControl = faultControl
+        self.lagTracker = lagTracker
+        self.quorum = quorum
+        self.clocks = clocks
+        self.formatLevels = formatLevels
+        self.resources = resources
+        self.serviceState = serviceState
+    }
+
+    func status() -> NodeStatus {
+        let copies = lagTracker.refresh()
+        var status = NodeView(
+            node: core.node, configuration: configuration, roster: roster, leaderHint: core.leaderHint,
+            now: now,
+            isClockWrong: clocks.wallClock.isWrong, isStopping: environment.isStopping,
+            missingVote: core.missingVote,
+            isRemoved: core.node.isRemoved,
+            shortage: resources.shortage, copies: copies,
+            late: isPlanted(.behindPassesForWell) ? [] : lagTracker.laggingNodes
+        ).status(
+            leaderSince: core.leaderSince, startedAt: environment.startedAt, logBytes: metrics.logBytes,
+            inboxDepth: inboxes[configuration.name].messages.count,
+            faults: faultControl?.status(roster, at: now, wall: wall))
+        status.quorumFailure = quorum.failureReason
+        for (index, check) in status.checks.enumerated() where !check.isPassing {
+            guard ["leader", "current"].contains(check.name), let reason = status.quorumFailure else {
+                continue
+            }
+            status.checks[index].reason += "; \(reason)"
+        }
+        status.memoryBytes = resources.usedMemory
+        status.checks.insert(serviceState.readinessCheck, at: 1)
+        status.memoryLimit = environment.memoryBudget.limit
+        status.holdingLevelBack = formatLevels.blockingMembers
+        gate.ask(forUsers: core.node.replica.keyspace.access.isEnabled)
+        status.notes = gate.notes
+        for (index, link) in core.node.links.enumerated() {
+            guard let member = status.members.firstIndex(where: { $0.id == link.id }) else { continue }
+            status.members[member].version = formatLevels.levels[index]?.version
+        }
+        return status
+    }
+
+    /// Why this node's state may not be the cluster's: the checks of `/readyz` that can mean that.
+    var reasonNotCurrent: String? {
+        status().checks.first {
+            !$0.isPassing && $0.probes.contains(.readyz) && !["disk", "vote", "draining"].contains($0.name)
+        }?.reason
+    }
+}
+
+/// What questions about the node are answered from: copied out of its loop once, since the compiler follows
+/// each use of a part of a noncopyable value, and took minutes for so many.
+private struct NodeView {
+    let node: Node
+    let configuration: NodeConfiguration
+    let roster: Roster
+    let leaderHint: AnswerContext.Leader?
+    let now: Instant
+    let isClockWrong: Bool
+    let isStopping: Bool
+    /// Why the node has no vote; nil if it has one.
+    let missingVote: String?
+    /// Whether it belongs to the cluster no more.
+    let isRemoved: Bool
+    /// Why writes that need room are refused; nil if they are not.
+    let shortage: Shortage?
+    let copies: CopyWatch
+    /// Who is behind or has no vote.
+    let late: Set<NodeID>
+
+    func status(
+        leaderSince: WallTime?, startedAt: Instant, logBytes: Int, inboxDepth: Int,
+        faults: FaultStatus?
+    ) -> NodeStatus {
+        let raft = node.replica.raft
+        let keyspace = node.replica.keyspace
+        var status = NodeStatus()
+        status.id = roster.own
+        status.clusterID = roster.cluster
+        status.historyID = keyspace.historyID
+        status.level = keyspace.agreedLevel
+        status.role = role(raft.role)
+        status.term = raft.term
+        status.votedFor = raft.vote.flatMap { roster.member($0)?.name }
+        status.leader = leaderHint
+        status.leaderSince = leaderSince
+        status.uptime = now - startedAt
+        status.commitIndex = raft.commit
+        status.appliedIndex = keyspace.appliedIndex
+        status.lastIndex = raft.lastIndex
+        status.firstIndex = raft.firstIndex
+        status.durableIndex = raft.durableIndex
+        status.checkpointIndex = node.replica.checkpoint.position.index
+        status.revision = keyspace.revision
+        status.compactRevision = keyspace.compactRevision
+        status.keyCount = keyspace.count
+        status.logicalBytes = keyspace.logicalBytes
+        status.logBytes = logBytes
+        status.lag = raft.isReady ? .zero : now - (node.replica.currentAsOf ?? startedAt)
+        status.isShortOfSpace = node.replica.isShortOfSpace
+        status.isShuttingDown = isStopping
+        status.heartbeatInterval = configuration.heartbeat
+        status.electionTimeoutLeast = configuration.electionTimeout
+        status.electionTimeoutMost = configuration.electionTimeout * 2
+        status.deadlineIn = raft.deadline == .never ? nil : raft.deadline - now
+        status.transferTarget = raft.transferTarget.flatMap { roster.member($0)?.name }
+        status.voters = names(raft.configuration.voters)
+        status.outgoingVoters = names(raft.configuration.outgoing)
+        status.learners = names(raft.configuration.learners)
+        status.members = members()
+        status.links = node.links.map { view(of: $0) }
+        status.inboxDepth = inboxDepth
+        status.checks = checks()
+        status.faults = faults
+        return status
+    }
+
+    private func names(_ nodes: [NodeID]) -> [String] { nodes.map { roster.member($0)?.name ?? "\($0)" } }
+
+    private func role(_ role: Role) -> NodeStatus.Role {
+        switch role {
+        case .leader: .leader
+        case .candidate, .preCandidate: .candidate
+        case .follower:
+            missingVote == nil && node.replica.raft.configuration.isVoter(roster.own) ? .follower : .learner
+        }
+    }
+
+    private func members() -> [NodeStatus.Member] {
+        let progress = node.replica.raft.peers
+        let agreed = node.replica.keyspace.memberList.all
+        return roster.members.map { known in
+            var member = NodeStatus.Member(
+                name: known.name, id: known.id, url: known.clientURL, peerURL: known.url)
+            member.role = node.replica.raft.configuration.isVoter(known.id) ? .voter : .learner
+            let wanted = agreed.first { $0.id == known.id }?.part.wanted
+            if wanted != member.role.rawValue { member.wanted = wanted }
+            if known.name == leaderHint?.name {
+                member.state = .leader
+            } else if member.role == .learner {
+                member.state = .learner
+            }
+            if known.id == roster.own {
+                member.state = role(node.replica.raft.role)
+                member.version = parleyVersion
+                member.lastContact = .zero
+                member.isBehind = !isFresh || late.contains(known.id)
+                if node.replica.raft.role == .leader {
+                    member.matchIndex = node.replica.raft.durableIndex
+                    member.nextIndex = node.replica.raft.lastIndex.next
+                    member.lagEntries = 0
+                }
+                return member
+            }
+            member.isBehind = late.contains(known.id)
+            if let index = node.linkPlace(known.id) {
+                member.roundTrip = node.links[index].roundTrip
+                member.lastContact = node.links[index].lastHeard.map { now - $0 }
+                member.alive = aliveness(of: node.links[index])
+            }
+            if let view = progress.first(where: { $0.id == known.id }), node.replica.raft.role == .leader {
+                member.matchIndex = view.match
+                member.nextIndex = view.next
+                member.lag = copies.age(of: view, commit: node.replica.raft.commit, now: now)
+                member.lagEntries = node.replica.raft.lastIndex.rawValue &- view.match.rawValue
+            }
+            return member
+        }
+    }
+
+    /// A node that was not heard for an election timeout is suspect, for three of them dead. Followers don't
+    /// talk to each other all the time, so they only count what fails.
+    private func aliveness(of link: PeerLink) -> NodeStatus.Member.Alive {
+        let hears = node.replica.raft.role == .leader || roster.name(of: link.id) == leaderHint?.name
+        guard hears || link.isFailing else { return .alive }
+        guard let heard = link.lastHeard else { return link.isFailing ? .dead : .suspect }
+        let silence = now - heard
+        if silence > configuration.electionTimeout * 6 { return .dead }
+        return silence > configuration.electionTimeout * 2 ? .suspect : .alive
+    }
+
+    private func view(of link: PeerLink) -> NodeStatus.Peer {
+        var view = NodeStatus.Peer(name: roster.name(of: link.id), state: link.isFailing ? "down" : "up")
+        view.roundTrip = link.roundTrip
+        view.sent = link.sent
+        view.received = link.received
+        view.failed = link.failures
+        view.dropped = link.dropped
+        view.queued = link.outbox.count
+        return view
+    }
+
+    /// When the node was last known to be current.
+    private var current: Instant? { node.replica.raft.isReady ? now : node.replica.currentAsOf }
+    private var isFresh: Bool { current.map { now - $0 <= configuration.electionTimeout * 4 } ?? false }
+
+    private func checks() -> [NodeStatus.Check] {
+        let behind = node.replica.raft.commit.rawValue - node.replica.keyspace.appliedIndex.rawValue
+        return [
+            .init(name: "loop", probes: [.livez, .readyz, .startupz], isPassing: true),
+            .init(
+                name: "disk", probes: [.readyz],
+                isPassing: !node.replica.isShortOfSpace && !node.replica.isStalled,
+                reason: node.replica.isStalled ? "the disk does not answer" : "the disk is full"),
+            .init(
+                name: "memory", probes: [], isPassing: shortage?.kind != .memory,
+                reason: shortage?.words ?? "there is enough"),
+            .init(
+                name: "member", probes: [.readyz], isPassing: !isRemoved,
+                reason: "it was removed from the cluster"),
+            .init(
+                name: "vote", probes: [.readyz], isPassing: missingVote == nil,
+                reason: missingVote ?? "it has its vote"),
+            .init(
+                name: "leader", probes: [.readyz, .startupz], isPassing: leaderHint != nil,
+                reason: "no leader is known"),
+            .init(
+                name: "current", probes: [.readyz, .startupz], isPassing: isFresh,
+                reason: current.map { "last known to be current \((now - $0).milliseconds) ms ago" }
+                    ?? "not known to be current since it started"),
+            .init(
+                name: "history", probes: [.readyz],
+                isPassing: !node.replica.keyspace.history.isPendingRestore,
+                reason: "the restored cluster has not committed its identity yet"),
+            .init(
+                name: "applied", probes: [.readyz], isPassing: behind < 10_000,
+                reason: "\(behind) committed entries are not applied"),
+            .init(
+                name: "clock", probes: [], isPassing: !isClockWrong,
+                reason: "this machine's clock is far from what most of the nodes agree on"),
+            .init(
+                name: "draining", probes: [.readyz], isPassing: !isStopping, reason: "the node is stopping"),
+        ]
+    }
+}

@@ -1,0 +1,106 @@
+import API
+import Clocks
+import Consensus
+import HTTP
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+import Watches
+
+/// Records the state transitions of the node's algorithms, and streams them to clients.
+final class TransitionRecorder: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let streams: Streams
+    private let trail: TransitionTrail
+    private let clocks: ClockService
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let streamer: StreamManager
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, streams: Streams, trail: TransitionTrail,
+        clocks: ClockService, responder: Responder, permissions: PermissionChecker, streamer: StreamManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.streams = streams
+        self.trail = trail
+        self.clocks = clocks
+        self.responder = responder
+        self.permissions = permissions
+        self.streamer = streamer
+    }
+
+    /// Writes a step down.
+    func record(_ step: TransitionTrail.Step) {
+        trail.note(step, time: wall, hybrid: clocks.departure())
+        streams.stir(.transitions)
+    }
+
+    /// Records a step of the replicated state, with the permission to read its subject.
+    func record(_ step: CoordinationStep) {
+        var entry = TransitionTrail.Step(step)
+        entry.need =
+            switch step {
+            case .lease(let id, _): Need(.read, .leases, id)
+            case .seat(let seat, _, _, _, _, _): Need(.read, seat.kind.things, seat.name)
+            case .task(let id, _, _, _, _, _): permissionToRead(id)
+            case .part: Need(.read, .jobs)
+            case .member(let group, _, _, _, _): Need(.read, .groups, group)
+            }
+        record(entry)
+    }
+
+    /// The kind is looked up only if there are users. Without it, the step is for readers of all tasks.
+    private func permissionToRead(_ task: TaskID) -> Need {
+        let kind =
+            core.node.replica.keyspace.access.isFounded ? core.node.replica.keyspace.task(task)?.kind : nil
+        return kind.map { Need(.read, .tasks, $0) } ?? Need(.read, .tasks)
+    }
+
+    func stream(_ plan: TransitionPlan, on handle: RequestHandle) {
+        let readable = ReadableTransitions(trail) { [unowned self] in permissions.reader(on: handle) }
+        let source = LogSource(
+            readable, plan.query, after: trail.place(after: plan.query.after), plan.format,
+            responder.nativeAPI)
+        streamer.begin(
+            source, responder.nativeAPI.transitionStream(of: plan, context: core.responseContext()),
+            limit: plan.most, wait: plan.wait,
+            plan.traits, on: handle)
+    }
+}
+
+extension TransitionTrail.Step {
+    /// What a command did to a lease, or to somebody who wants to hold something.
+    init(_ step: CoordinationStep) {
+        switch step {
+        case .lease(let id, let cause):
+            self.init(
+                .lease, of: id, from: cause == .granted ? .absent : .running,
+                to: cause == .granted ? .running : .absent, cause)
+        case .seat(let seat, let owner, let token, let from, let to, let cause):
+            self.init(.seats[seat.kind] ?? .seat(seat.kind), of: seat.name, from: from, to: to, cause)
+            if !owner.isEmpty { details.append(("owner", .text(owner))) }
+            if token > 0 { details.append(("token", .number(token))) }
+        case .task(let id, let worker, let token, let from, let to, let cause):
+            self.init(.task, of: id.description, from: from, to: to, cause)
+            if !worker.isEmpty { details.append(("worker", .text(worker))) }
+            if token > 0 { details.append(("token", .number(token))) }
+        case .part(let id, let part, let worker, let token, let from, let to, let cause):
+            self.init(.job, of: "\(id)/\(part)", from: from, to: to, cause)
+            details += [("worker", .text(worker)), ("token", .number(token))]
+        case .member(let group, let member, let from, let to, let cause):
+            self.init(.group, of: group, from: from, to: to, cause)
+            details.append(("worker", .text(member.worker)))
+            if member.generation > 0 { details.append(("generation", .number(member.generation))) }
+        }
+    }
+}
+
+extension AlgorithmSpecification {
+    /// Made once: they are asked for with each step.
+    static let seats = Dictionary(uniqueKeysWithValues: SeatKind.allCases.map { ($0, seat($0)) })
+}

@@ -1,0 +1,74 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// Builds the response context of writes, and times the stages of those that ask for `?explain`.
+final class WriteExplainer: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    /// The writes under way that are to be explained.
+    private var writeTimes = WriteTimes()
+    /// When the last turn began to end; kept while ``writeTimes`` has any.
+    private var turnEnd = Instant.zero
+
+    init(environment: NodeEnvironment, core: ReplicaCore) {
+        self.environment = environment
+        self.core = core
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.afterEffects) { [self] in
+            if !writeTimes.isEmpty { writeTimes.noteCommit(core.node.replica.raft.commit, at: turnEnd) }
+        }
+    }
+
+    func begin(_ id: RequestID) { writeTimes.begin(id, at: now) }
+
+    func recordTurnEnd() { if !writeTimes.isEmpty { turnEnd = Clock.now() } }
+
+    func recordPersist(_ persist: Persist, isLeader: Bool) {
+        if !writeTimes.isEmpty { writeTimes.notePersist(persist, leads: isLeader, at: Clock.now()) }
+    }
+
+    func recordForward(_ forward: Forward) {
+        if !writeTimes.isEmpty { writeTimes.noteForward(forward, at: Clock.now()) }
+    }
+
+    func recordDurable(_ sequence: UInt64) {
+        if !writeTimes.isEmpty { writeTimes.noteDurable(sequence, at: now) }
+    }
+
+    /// The stages that a write passed before it failed.
+    func explanation(ofFailed id: RequestID) -> AnswerContext.Explanation? {
+        writeTimes.finish(id).map { .init(stages: $0.stages(committed: nil, answered: Clock.now())) }
+    }
+
+    /// What the answer to a write tells of the node.
+    func writeContext(_ plan: WritePlan, _ id: RequestID) -> AnswerContext {
+        var context = core.responseContext()
+        context.requestID = id
+        if plan.showsTimers { context.timeLeft = core.timeLeft() }
+        if plan.traits.flags.contains(.explain) { context.explanation = explanation(of: id) }
+        if core.node.replica.raft.role != .leader { context.servedBy = core.leaderHint?.name }
+        return context
+    }
+
+    /// For `?explain`: where the time of a write went, and on the leader whose disks have it.
+    func explanation(of id: RequestID) -> AnswerContext.Explanation {
+        guard let times = writeTimes.finish(id) else { return .init() }
+        var holders: [String] = []
+        if core.node.replica.raft.role == .leader, let index = times.index {
+            if core.node.replica.raft.durableIndex >= index { holders.append(configuration.name) }
+            for peer in core.node.replica.raft.peers where peer.match >= index {
+                if let name = roster.member(peer.id)?.name { holders.append(name) }
+            }
+        }
+        let stages = times.stages(committed: turnEnd, answered: Clock.now())
+        return .init(stages: stages, acknowledgedBy: holders)
+    }
+}

@@ -1,0 +1,145 @@
+import Consensus
+import Links
+import NodeCore
+import PeerTransport
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+
+/// Everything that peer authentication depends on, so that a turn can tell cheaply whether to update it.
+struct PeerAuthenticationInputs: Equatable {
+    var keyring = -1
+    var levels = 0
+    var isLeader = false
+    var level = FormatLevel.first
+    var mayHaveUnprovenPeers = false
+    var isAuthEnabled = false
+    var accessVersion: UInt64 = 0
+    var isRestored = false
+    /// Whether the node has been up to date with a leader in the last seconds.
+    var isCurrent = false
+}
+
+/// Keeps the keyring, the peer transport and the datagrams in step with the replicated state.
+final class PeerAuthenticator: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let gate: Gate
+    private let datagrams: Datagrams
+    private let peerChannel: any PeerChannel
+    private let validator: PeerValidator
+    private let formatLevels: FormatLevelManager
+    private var applied = PeerAuthenticationInputs()
+    /// The current series of 403 responses from each peer.
+    private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, gate: Gate, datagrams: Datagrams,
+        peerChannel: any PeerChannel, validator: PeerValidator, formatLevels: FormatLevelManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.gate = gate
+        self.datagrams = datagrams
+        self.peerChannel = peerChannel
+        self.validator = validator
+        self.formatLevels = formatLevels
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.afterEffects) { [self] in update() }
+    }
+
+    func update() {
+        let keyring = gate.keyring
+        let inputs = PeerAuthenticationInputs(
+            keyring: keyring.version, levels: formatLevels.levels.version,
+            isLeader: core.node.replica.raft.role == .leader,
+            level: max(formatLevels.persistedLevel, core.node.replica.keyspace.agreedLevel),
+            mayHaveUnprovenPeers: formatLevels.mayHaveUnprovenPeers,
+            isAuthEnabled: core.node.replica.keyspace.access.isEnabled,
+            accessVersion: core.node.replica.keyspace.access.version,
+            isRestored: core.node.replica.keyspace.history.origin != nil,
+            isCurrent: core.node.replica.raft.isReady
+                || core.node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
+        guard inputs != applied else { return }
+        if inputs.keyring != applied.keyring {
+            // If the transport's queue is full, the next turn tries again.
+            guard peerChannel.post(.say(headers: peerHeaders(configuration, roster, keyring))) else { return }
+        }
+        if (inputs.accessVersion, inputs.isRestored) != (
+            applied.accessVersion, applied.isRestored
+        ) {
+            keyring.use(RestoreProof(core.node.replica.keyspace.access, isRestored: inputs.isRestored))
+        }
+        applied = inputs
+        gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
+        let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled
+        if isRequired != keyring.isRequired, isRequired || inputs.isCurrent { keyring.require(isRequired) }
+        keyring.note(isOutOfTouch: inputs.level >= .peerSecret && !inputs.isCurrent)
+        let isConfidential = roster.members.allSatisfy { $0.url.hasPrefix("https:") }
+        if inputs.isLeader, keyring.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true {
+            keyring.generate(isConfidential: isConfidential)
+        }
+        let policy = datagramPolicy(at: inputs.level)
+        datagrams.use(keyring.keys, policy)
+        // Without a leader nothing else would start the exchange.
+        if policy.encrypts, policy.keys.isEmpty {
+            for peer in roster.peers { keyring.compare(with: peer.name) }
+        }
+    }
+
+    private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
+        let keys = gate.keyring.keys.map(\.bytes)
+        let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
+        // While a key is introduced, only the secret is known to everyone.
+        var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
+        policy.isChangeover = configuration.allowsInsecure
+        guard configuration.highestLevel >= .peerSecret,
+            configuration.tls != nil || !keys.isEmpty || gate.keyring.isRequired
+        else { return policy }
+        policy.encrypts = true
+        policy.acceptsClear = configuration.allowsInsecure || level < .peerSecret
+        guard level < .peerSecret else { return policy }
+        // A peer's level is forgotten with its last connection, which followers close when it is idle.
+        let older = core.node.links.indices.filter { index in
+            formatLevels.levels[index].map { $0.level < .peerSecret }
+                ?? datagrams.policy.clearPeers.contains(core.node.links[index].id)
+        }
+        policy.clearPeers = Set(older.map { core.node.links[$0].id })
+        return policy
+    }
+
+    /// Tells the keyring where the peers are, and which of them may have the secret.
+    func updatePeers() {
+        let agreed = core.node.replica.members.map(\.id)
+        var peers: [String: PeerKeyring.Peer] = [:]
+        for peer in roster.peers {
+            // Until the state lists the members, they are those of `--cluster`.
+            let isMember =
+                agreed.isEmpty
+                ? configuration.members.contains { $0.name == peer.name } : agreed.contains(peer.id)
+            peers[peer.name] = PeerKeyring.Peer(url: peer.url, isMember: isMember)
+        }
+        gate.keyring.use(peers)
+        applied.levels = -1
+    }
+
+    /// Handles a peer's 403. It is normal for a moment after a start, until the secret has arrived.
+    func recordRejection(by peer: NodeID) {
+        gate.keyring.compare(with: name(of: peer))
+        rejections = rejections.filter { now - $0.value.last < .seconds(3) }
+        let first = rejections[peer]?.first ?? now
+        rejections[peer] = (first, now)
+        guard now - first > .seconds(1) else { return }
+        let causes =
+            !configuration.clusterKeys.isEmpty || configuration.tls != nil
+            ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
+        validator.warn(
+            of: peer,
+            "refused messages with status 403: \(causes)the two can't exchange the peer secret, because "
+                + "one is no member for the other or is not at its member URL; for a member, copy the file "
+                + "peer-secret from a working node and restart it")
+    }
+}

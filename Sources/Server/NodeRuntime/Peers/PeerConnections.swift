@@ -1,0 +1,54 @@
+import HTTPServer
+import NodeCore
+
+/// Tracks the connections from each peer. When the last one closes, the peer's process may be gone.
+final class PeerConnections: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let http: HTTPTransport
+    private let injector: FaultInjector?
+    private let formatLevels: FormatLevelManager
+    /// The connections on which each peer talks to this node, in the order of its links.
+    private var byLink: [Set<ConnectionID>]
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, http: HTTPTransport, injector: FaultInjector?,
+        formatLevels: FormatLevelManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.http = http
+        self.injector = injector
+        self.formatLevels = formatLevels
+        byLink = Array(repeating: [], count: environment.roster.peers.count)
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.onRequestClosed { [self] in remove($0) }
+    }
+
+    func isConnected(link index: Int) -> Bool { !byLink[index].isEmpty }
+
+    /// Records the connection of a peer's request. Returns whether the connection is new.
+    func insert(_ handle: RequestHandle, link index: Int) -> Bool {
+        guard let connection = http.connection(of: handle), byLink[index].insert(connection).inserted else {
+            return false
+        }
+        http.watch(handle)
+        return true
+    }
+
+    func reorder(_ oldIndices: [Int?]) { byLink = oldIndices.map { $0.map { byLink[$0] } ?? [] } }
+
+    private func remove(_ handle: RequestHandle) {
+        guard let connection = http.connection(of: handle) else { return }
+        for index in byLink.indices where byLink[index].remove(connection) != nil {
+            core.step(.peerRequestGone(PeerRequestID(handle)))
+            guard byLink[index].isEmpty else { continue }
+            formatLevels.forgetPeer(at: index)
+            let peer = core.node.links[index].id
+            // On a link that is cut nobody learns of that.
+            if injector?.isCut(from: peer) != true { core.step(.peerDisconnected(peer)) }
+        }
+    }
+}

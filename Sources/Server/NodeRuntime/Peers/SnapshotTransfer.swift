@@ -1,0 +1,139 @@
+import API
+import Clocks
+import Consensus
+import HTTP
+import JSON
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import Watches
+
+/// Serves checkpoints to peers, and fetches the leader's snapshot no faster than the disk can store it.
+final class SnapshotTransfer: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let peerChannel: any PeerChannel
+    private let checkpointQueue: Mailbox<CheckpointCommand>
+    private let responder: Responder
+    private let injector: FaultInjector?
+    /// Received parts that the checkpoint thread has not written yet.
+    private var queuedParts = 0
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        peerChannel: any PeerChannel, checkpointQueue: Mailbox<CheckpointCommand>, responder: Responder,
+        injector: FaultInjector?
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.peerChannel = peerChannel
+        self.checkpointQueue = checkpointQueue
+        self.responder = responder
+        self.injector = injector
+    }
+
+    /// What a checkpoint is called in URLs.
+    private static func snapshotName(_ position: LogPosition) -> String {
+        "\(position.index)-\(position.term)"
+    }
+
+    func fetch(_ id: UInt64, _ reference: SnapshotReference, from source: NodeID) {
+        if let injector, !injector.allowsFetch(source, in: id) { return }
+        let url = roster.member(source).map { $0.url + "/peer/snapshots/" }
+        guard let url,
+            peerChannel.post(
+                .fetch(
+                    id: id, peer: source, url: url + Self.snapshotName(reference.position), offset: 0,
+                    limit: 1 << 40))
+        else { return core.step(.fetchFailed(id: id)) }
+    }
+
+    /// A peer asks for a part of a checkpoint.
+    func servePart(_ request: Request, name: String, _ handle: RequestHandle) {
+        if let outOfService = core.outOfService {
+            return responder.rejectPeer(handle, .outOfService, outOfService.reason)
+        }
+        let parts = name.split(separator: "-")
+        guard parts.count == 2, let index = UInt64(parts[0]), let term = UInt64(parts[1]) else {
+            return responder.rejectPeer(handle, .badRequest, "a snapshot is named {index}-{term}")
+        }
+        guard let range = ByteRange(request.fieldText("range")) else {
+            return responder.rejectPeer(
+                handle, .badRequest, "a snapshot is served in ranges: Range: bytes=FIRST-LAST")
+        }
+        checkpointQueue.deliver(
+            .serve(
+                PeerRequestID(handle), LogPosition(index: LogIndex(index), term: Term(term)),
+                offset: range.first,
+                count: range.count))
+    }
+
+    func respondWithPart(_ request: PeerRequestID, _ offset: UInt64, _ bytes: [UInt8]?, _ total: UInt64) {
+        let handle = RequestHandle(request)
+        guard let bytes else {
+            return responder.rejectPeer(handle, .noSuchRoute, "there is no such snapshot, or it is damaged")
+        }
+        guard !bytes.isEmpty else {
+            var response = Response(status: 416)
+            response.setField("Content-Range", "bytes */\(total)")
+            return transport.respond(to: handle, response)
+        }
+        var response = Response(status: 206, contentType: "application/octet-stream", body: bytes)
+        response.setField("Content-Range", "bytes \(offset)-\(offset + UInt64(bytes.count) - 1)/\(total)")
+        transport.respond(to: handle, response)
+    }
+
+    /// So many more parts wait for the checkpoints' thread, or fewer. While it writes one, the next may come.
+    func adjustQueuedParts(_ change: Int) {
+        queuedParts += change
+        let isBehind = queuedParts > 1 && !isPlanted(.fetchOutrunsDisk)
+        guard let id = core.node.paceFetch(isDiskBehind: isBehind, at: now) else { return }
+        // Should this be lost, the fetch is given up in time.
+        _ = peerChannel.post(.continueFetch(id: id))
+    }
+
+    /// Loads a snapshot of the leader for which there was no memory beside the present state. The node stands
+    /// still meanwhile: it has nothing to answer from.
+    func replaceState(by reference: SnapshotReference) {
+        guard reference.position.index > core.node.replica.keyspace.appliedIndex else {
+            return core.step(.checkpoint(.snapshotFailed(reference, "the state is newer by now")))
+        }
+        core.node.dropState()
+        Memory.trim()
+        do {
+            let (keyspace, _) = try configuration.checkpointStore.load(reference.position)
+            core.step(.checkpoint(.snapshotLoaded(keyspace, reference)))
+        } catch {
+            // The next start goes by the checkpoint before.
+            environment.failure = "the leader's snapshot \(reference.position) can't be loaded: \(error)"
+        }
+    }
+}
+
+/// A request for some bytes of a whole, as in `Range: bytes=0-1023` (RFC 9110, section 14.1.2).
+struct ByteRange {
+    /// The most that one answer carries.
+    static let countLimit: UInt64 = 4 << 20
+    let first: UInt64
+    let count: UInt64
+
+    init?(_ field: String?) {
+        guard let field, field.hasPrefix("bytes="), let dash = field.firstIndex(of: "-"),
+            !field.utf8.contains(UInt8(ascii: "+")),  // `UInt64` would take it for a sign.
+            let first = UInt64(field[field.index(field.startIndex, offsetBy: 6)..<dash])
+        else { return nil }
+        self.first = first
+        let end = field[field.index(after: dash)...]
+        if end.isEmpty {
+            count = Self.countLimit
+        } else {
+            guard let last = UInt64(end), last >= first else { return nil }
+            count = min(last - first, Self.countLimit - 1) + 1
+        }
+    }
+}

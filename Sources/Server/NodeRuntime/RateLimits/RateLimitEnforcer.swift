@@ -1,0 +1,90 @@
+import API
+import HTTP
+import HTTPServer
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// Rejects requests that exceed the limits of their user, or of their address if they have no user.
+final class RateLimitEnforcer: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let callers: Callers
+    private let accounting: any ConnectionAccounting
+    private let responder: Responder
+    /// How much each client uses, while there are limits.
+    private var meters = Meters()
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, callers: Callers,
+        accounting: any ConnectionAccounting, responder: Responder
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.callers = callers
+        self.accounting = accounting
+        self.responder = responder
+    }
+
+    /// Whether a request is within the limits of whoever sends it, who may have no right to it; else it was
+    /// refused.
+    func admit(
+        _ request: Request, on route: RoutePlace?, by principal: Principal? = nil, _ handle: RequestHandle
+    ) -> Bool {
+        guard !core.node.replica.keyspace.access.limits.isEmpty,
+            let connection = accounting.connection(of: handle)
+        else { return true }
+        let consumer = principal.map { .user($0.user) } ?? consumer(on: handle)
+        guard let limits = limits(of: consumer) else {
+            accounting.assign(connection, to: 0)
+            return true
+        }
+        let number = meters.account(of: consumer, accounting.accounts, at: now)
+        let isOwn = accounting.account(of: connection) == number
+        accounting.assign(connection, to: number)
+        let exceeded = meters.begin(
+            on: connection, number, accounting.account(number), size: request.body.count, isCounted: isOwn,
+            limits, at: now)
+        guard let exceeded, route?.entry.isUrgent != true else { return true }
+        reject(handle, exceeded, consumer, responder.api.traits(of: request))
+        return false
+    }
+
+    /// Whether a request may go on for long; else it was refused.
+    func mayBegin(_ task: Meters.Task, on handle: RequestHandle, _ traits: RequestTraits) -> Bool {
+        guard !core.node.replica.keyspace.access.limits.isEmpty,
+            let connection = accounting.connection(of: handle)
+        else { return true }
+        let (consumer, number) = (consumer(on: handle), accounting.account(of: connection))
+        guard let limits = limits(of: consumer) else { return true }
+        let exceeded = meters.begin(task, on: connection, number, limits) { accounting.isBusy($0) }
+        if let exceeded { reject(handle, exceeded, consumer, traits) }
+        return exceeded == nil
+    }
+
+    private func consumer(on handle: RequestHandle) -> Consumer {
+        callers[handle].map { .user($0.who.user) } ?? .address(transport.visitor(of: handle).address)
+    }
+
+    private func limits(of consumer: Consumer) -> UseLimits? {
+        let limits = core.node.replica.keyspace.access.limits
+        if case .user(let name) = consumer, let own = limits[name] { return own }
+        return limits[UseLimits.everybody]
+    }
+
+    private func reject(
+        _ handle: RequestHandle, _ exceeded: Excess, _ consumer: Consumer, _ traits: RequestTraits
+    ) {
+        var problem = Problem(
+            .rateLimited, "\(consumer.name) may use each node up to \(exceeded.limit): \(exceeded.most)"
+        )
+        .with("limit", .text(exceeded.limit)).with("most", .number(UInt64(exceeded.most)))
+        problem.retryAfter = exceeded.pause
+        problem.closes = exceeded.limit == "connections"
+        responder.send(
+            handle, responder.api.problem(problem, traits: traits, context: core.responseContext()))
+    }
+}

@@ -1,0 +1,53 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// Proposes commands to the replica, with the principal and the trace of the request that caused them.
+final class CommandSubmitter: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let tracer: RequestTracer
+    private let permissions: PermissionChecker
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, tracer: RequestTracer, permissions: PermissionChecker
+    ) {
+        self.environment = environment
+        self.core = core
+        self.tracer = tracer
+        self.permissions = permissions
+    }
+
+    func submit(
+        _ operation: Store.Operation, token: UInt64, id: RequestID, deadline: Instant,
+        once: OnceKey? = nil, on handle: RequestHandle?
+    ) {
+        let trace = handle.flatMap { tracer.trace(of: $0) }
+        var write = Write(
+            token: token, requestID: id, operation: operation, deadline: deadline, trace: trace,
+            once: once)
+        permissions.sign(&write, on: handle)
+        core.step(.write(write))
+    }
+
+    /// Proposes something of the node's own, whose outcome nobody waits for.
+    func submitInternal(_ command: CoordinationCommand) {
+        submit(
+            .coordinate(command), token: core.pending.insert(.unattended), id: core.nextRequestID(),
+            deadline: now + .seconds(60), on: nil)
+    }
+
+    /// Whether a request has a place or a hold of its own in the state; a lease alone is none.
+    func isHeld(by request: RequestID) -> Bool {
+        core.node.replica.keyspace.coordination.row(of: request) != nil
+    }
+
+    func abandon(_ request: RequestID) {
+        if isHeld(by: request) { submitInternal(.abandon(request)) }
+    }
+}

@@ -1,0 +1,259 @@
+import API
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+import Watches
+
+/// The part of a replica's work that belongs to the process that hosts it.
+protocol HostedReplicaDelegate {
+    /// Performs an effect that needs the disk, the peers or the inboxes.
+    func perform(_ effect: NodeEffect)
+    /// The error for a write that was rejected for lack of memory or disk space.
+    var spaceRejection: (code: ProblemCode, detail: String?) { get }
+    func rowChanged(_ row: RowKey)
+    /// A snapshot has replaced the state, so changes were missed.
+    func stateReplaced()
+    /// Completes the removal of logged messages from an inbox.
+    func finishRemoval(_ removal: PendingRequest.Taking, count: Int, failure: ProblemCode?)
+    /// Continues a request other than a read, after its read index was confirmed or could not be.
+    func resume(_ request: PendingRequest, failure: ProblemCode?)
+}
+
+/// One replica and the requests that depend on its state: reads, writes, long polls, holds, watches and
+/// streams. It owns no socket and no thread.
+final class HostedReplica: LoopComponent {
+    let environment: NodeEnvironment
+    let core: ReplicaCore
+    private let waiters: Waiters
+    private let streams: Streams
+    private let metrics: NodeMetrics
+    private let explainer: WriteExplainer
+    private var effects: [NodeEffect] = []
+
+    let voteCheck: VoteEligibilityCheck
+    let staleness: StalenessPolicy
+    let notifier: InboxNotifier
+    let longPolls: LongPollManager
+    let streamer: StreamManager
+    let watches: WatchManager
+    let holds: HoldManager
+    let reaper: StaleClientReaper
+    let reads: ReadHandler
+    let membershipWaits: MembershipChangeWaits
+    let coordination: CoordinationHandler
+    let imports: ImportHandler
+    let writes: WriteHandler
+    let transitions: TransitionRecorder
+    let leadership: LeadershipHandler
+
+    init(services: RequestServices, network: NetworkComponents, process: ProcessResources) {
+        (environment, core) = (services.environment, services.core)
+        (waiters, streams) = (services.waiters, services.streams)
+        (metrics, explainer) = (services.metrics, services.explainer)
+        voteCheck = VoteEligibilityCheck(
+            environment: services.environment, core: services.core, transport: services.transport,
+            peerChannel: process.peerChannel, responder: services.responder, validator: network.validator,
+            peerSender: network.peerSender, formatLevels: network.formatLevels)
+        staleness = StalenessPolicy(environment: services.environment, core: services.core)
+        notifier = InboxNotifier(
+            environment: services.environment, streams: services.streams, waiters: services.waiters,
+            inboxes: services.inboxes, outbox: services.outbox)
+        longPolls = LongPollManager(
+            environment: services.environment, core: services.core, transport: services.transport,
+            waiters: services.waiters, outbox: services.outbox, datagrams: process.datagrams,
+            tracer: services.tracer, responder: services.responder, submitter: services.submitter,
+            rateLimits: services.rateLimits, notifier: notifier)
+        streamer = StreamManager(
+            environment: services.environment, transport: services.transport, streams: services.streams,
+            datagrams: process.datagrams, buffers: services.buffers, responder: services.responder,
+            rateLimits: services.rateLimits, notifier: notifier)
+        watches = WatchManager(
+            environment: services.environment, core: services.core, transport: services.transport,
+            buffers: services.buffers, responder: services.responder, permissions: services.permissions,
+            staleness: staleness, streamer: streamer)
+        holds = HoldManager(
+            environment: services.environment, core: services.core, transport: services.transport,
+            responder: services.responder, permissions: services.permissions, submitter: services.submitter)
+        reaper = StaleClientReaper(
+            environment: services.environment, core: services.core, transport: services.transport,
+            streams: services.streams, waiters: services.waiters, responder: services.responder,
+            staleness: staleness, longPolls: longPolls, watches: watches, holds: holds)
+        reads = ReadHandler(
+            environment: services.environment, core: services.core, transport: services.transport,
+            inFlight: services.inFlight, waiters: services.waiters, callers: services.callers,
+            longReadQueue: process.longReadQueue, buffers: services.buffers, responder: services.responder,
+            permissions: services.permissions, staleness: staleness, longPolls: longPolls, streamer: streamer,
+            watches: watches)
+        membershipWaits = MembershipChangeWaits(
+            environment: services.environment, core: services.core, transport: services.transport,
+            inFlight: services.inFlight, quorum: services.quorum, responder: services.responder,
+            explainer: services.explainer)
+        coordination = CoordinationHandler(
+            environment: services.environment, core: services.core, transport: services.transport,
+            inFlight: services.inFlight, waiters: services.waiters, outbox: services.outbox,
+            tracer: services.tracer, responder: services.responder, permissions: services.permissions,
+            submitter: services.submitter, explainer: services.explainer, rateLimits: services.rateLimits,
+            staleness: staleness, longPolls: longPolls, holds: holds)
+        imports = ImportHandler(
+            environment: services.environment, core: services.core, callers: services.callers,
+            responder: services.responder, submitter: services.submitter)
+        writes = WriteHandler(
+            environment: services.environment, core: services.core, transport: services.transport,
+            inFlight: services.inFlight, callers: services.callers, outbox: services.outbox,
+            quorum: services.quorum, buffers: services.buffers, responder: services.responder,
+            submitter: services.submitter, explainer: services.explainer, longPolls: longPolls,
+            membershipWaits: membershipWaits, coordination: coordination)
+        transitions = TransitionRecorder(
+            environment: services.environment, core: services.core, streams: services.streams,
+            trail: services.trail, clocks: services.clocks, responder: services.responder,
+            permissions: services.permissions, streamer: streamer)
+        leadership = LeadershipHandler(
+            environment: services.environment, core: services.core, metrics: services.metrics,
+            doctor: services.doctor, waiters: services.waiters, quorum: services.quorum,
+            responder: services.responder, peerSender: network.peerSender, longPolls: longPolls,
+            transitions: transitions)
+        longPolls.onRetry = { [unowned coordination] in coordination.retryOldest(at: $0) }
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in core.deadline }
+        scheduler.on(.replicate) { [self] in
+            if core.deadline <= now { core.step(.timeout) }
+            explainer.recordTurnEnd()
+            core.node.endTurn(at: now, wall: logTime, into: &effects)
+        }
+    }
+
+    // MARK: Effects
+
+    /// Performs the effects of this turn, in order.
+    func performEffects(delegate: some HostedReplicaDelegate) {
+        for index in effects.indices { perform(effects[index], delegate) }
+        effects.removeAll(keepingCapacity: true)
+    }
+
+    private func perform(_ effect: NodeEffect, _ delegate: some HostedReplicaDelegate) {
+        guard case .client(let replicaEffect) = effect else { return delegate.perform(effect) }
+        switch replicaEffect {
+        case .answered(let token, let id, let outcome): finishWrite(token, id, outcome, delegate)
+        case .refused(let token, let id, let rejection): failWrite(token, id, rejection, delegate)
+        case .settled(let id, let outcome): coordination.settle(id, outcome)
+        case .changed(let row): rowChanged(row, delegate)
+        case .stepped(let step):
+            metrics.stepped(step)
+            transitions.record(step)
+        case .replaced: stateReplaced(delegate)
+        case .readable(let token): finishRead(token, delegate)
+        case .readRefused(let token, let rejection): failRead(token, rejection, delegate)
+        case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
+        case .transition(let transition): leadership.recordTransition(transition)
+        case .deliver, .messageEnded, .announced, .traced: delegate.perform(effect)
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Done by the node.
+        }
+    }
+
+    private func finishWrite(
+        _ token: UInt64, _ id: RequestID, _ outcome: Outcome, _ delegate: some HostedReplicaDelegate
+    ) {
+        switch core.pending.remove(token) {
+        case .write(let handle, let plan): writes.finish(plan, id, outcome, on: handle)
+        case .importing(let importing): imports.advance(importing, after: .outcome(outcome))
+        case .renewal(let handle, let start): holds.finishRenewal(of: handle, since: start, outcome)
+        case .taking(let removal):
+            guard case .coordinated(.participant(.taken(let count))) = outcome else {
+                return delegate.finishRemoval(removal, count: 0, failure: .internal)
+            }
+            delegate.finishRemoval(removal, count: count, failure: nil)
+        case .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended, nil: break
+        }
+    }
+
+    private func failWrite(
+        _ token: UInt64, _ id: RequestID, _ rejection: WriteRefusal, _ delegate: some HostedReplicaDelegate
+    ) {
+        let (code, detail): (ProblemCode, String?) =
+            switch rejection {
+            case .noLeader: (.noLeader, nil)
+            case .notLeader: (.notLeader, nil)
+            case .overloaded: (.overloaded, nil)
+            case .storageFull: delegate.spaceRejection
+            case .unknown: (.outcomeUnknown, nil)
+            }
+        switch core.pending.remove(token) {
+        case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
+        case .importing(let importing): imports.advance(importing, after: .failed(code))
+        case .taking(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
+        // It is tried again until what is held has run out.
+        case .renewal, .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended,
+            nil:
+            break
+        }
+    }
+
+    private func finishRead(_ token: UInt64, _ delegate: some HostedReplicaDelegate) {
+        switch core.pending.remove(token) {
+        case .read(let handle, let plan, let start):
+            reads.attempt(plan, on: handle, consistency: .linearizable, since: now, readIndex: now - start)
+        case let request?: delegate.resume(request, failure: nil)
+        case nil: break
+        }
+    }
+
+    private func failRead(_ token: UInt64, _ rejection: ReadRefusal, _ delegate: some HostedReplicaDelegate) {
+        let code: ProblemCode =
+            switch rejection {
+            case .noLeader: .noLeader
+            case .noQuorum: .noQuorum
+            case .overloaded: .overloaded
+            }
+        switch core.pending.remove(token) {
+        case .read(let handle, let plan, let start): reads.fail(plan, on: handle, since: start, code)
+        case let request?: delegate.resume(request, failure: code)
+        case nil: break
+        }
+    }
+
+    /// The thing with this row changed. A lease that is gone ends the stream that held it.
+    private func rowChanged(_ row: RowKey, _ delegate: some HostedReplicaDelegate) {
+        streams.stir(.seat(row))
+        coordination.retryOldest(at: row)
+        waiters.wake(.polled(row))
+        if row.isGroupMember { holds.groupMemberChanged(row) }
+        delegate.rowChanged(row)
+        holds.rowChanged(row)
+    }
+
+    /// The state was replaced by a snapshot: what was told meanwhile was not heard here.
+    private func stateReplaced(_ delegate: some HostedReplicaDelegate) {
+        streams.stirAll()
+        holds.stateReplaced()
+        for row in waiters.rows { coordination.retryOldest(at: row) }
+        delegate.stateReplaced()
+        waiters.wakeAll()
+        coordination.stateReplaced()
+    }
+
+    // MARK: Shutdown
+
+    /// Whether no request waits for this replica.
+    var isIdle: Bool {
+        core.pending.isEmpty && waiters.isEmpty && reads.backgroundReadCount == 0 && membershipWaits.isEmpty
+    }
+
+    /// Ends what is held back and what is told: the node stops.
+    func endLongRequests() {
+        waiters.endAll()
+        longPolls.resumeDue()
+        holds.endAll()
+        watches.endAll()
+        streams.stirAll()
+    }
+
+    /// Ends the holds and long polls that have begun since ``endLongRequests()``.
+    func settleWhileDraining() {
+        holds.endAll()
+        longPolls.resumeDue()
+    }
+}

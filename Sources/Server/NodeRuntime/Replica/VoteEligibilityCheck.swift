@@ -1,0 +1,138 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import PeerTransport
+import Primitives
+import Replication
+import WAL
+
+/// Asks the peers at startup whether the cluster is new, and whether they remember more of this node than its
+/// data directory holds. `Entitlement` decides; this is its I/O.
+final class VoteEligibilityCheck: LoopComponent {
+    /// Where a node is asked by another one that has just started.
+    static let path = "/peer/standing"
+    /// Numbers from here on are those of such questions, not of batches.
+    private static let firstQueryNumber: UInt64 = 1 << 62
+
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let peerChannel: any PeerChannel
+    private let responder: Responder
+    private let validator: PeerValidator
+    private let peerSender: PeerSender
+    private let formatLevels: FormatLevelManager
+    /// When people are told next what the node's vote waits for.
+    private var nextWarning = Instant.never
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        peerChannel: any PeerChannel, responder: Responder, validator: PeerValidator, peerSender: PeerSender,
+        formatLevels: FormatLevelManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.peerChannel = peerChannel
+        self.responder = responder
+        self.validator = validator
+        self.peerSender = peerSender
+        self.formatLevels = formatLevels
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in
+            core.eligibility.isSettled ? .never : core.eligibility.deadline(of: core.node)
+        }
+        scheduler.on(.timers) { [self] in if !core.eligibility.isSettled { advance() } }
+    }
+
+    private func advance() {
+        for (peer, number) in core.eligibility.questions(at: now) {
+            guard let member = roster.member(peer) else { continue }
+            let url = member.url + Self.path + validator.historyQuery
+            _ = peerChannel.post(
+                .send(
+                    peer: peer, batch: Self.firstQueryNumber | number, url: url,
+                    body: validator.queryBody(from: roster.own, to: peer)))
+        }
+        log(
+            core.eligibility.progress(
+                &core.node, at: now, wall: logTime, folder: configuration.dataDirectory, on: PosixDisk()))
+        guard let missingVote = core.missingVote else { return }
+        if nextWarning == .never { nextWarning = now + .seconds(3) }
+        if now >= nextWarning {
+            nextWarning = now + .seconds(30)
+            report(.warning("no vote yet: \(missingVote)"))
+        }
+    }
+
+    private func log(_ event: Entitlement.News?) {
+        switch event {
+        case .rejoins(isOldCopy: true):
+            report(
+                .warning(
+                    "the data folder is an older copy: others remember more of this node, which has no vote "
+                        + "until it holds everything again"))
+        case .rejoins(isOldCopy: false):
+            report(
+                .warning(
+                    "the data folder is new, but the cluster is not: this node has no vote until it holds "
+                        + "everything again"))
+        case .isBack: report(.warning("this node holds everything again and has its vote back"))
+        case .failed(let error): report(.warning("can't write down whether the node has its vote: \(error)"))
+        case nil: break
+        }
+    }
+
+    /// A member that has just started asks.
+    func respondToQuery(_ request: Request, on handle: RequestHandle) {
+        let id = validator.sender(in: request)
+        if let id, validator.rejectsHistory(of: request, from: id, on: handle) { return }
+        if let id, core.node.replica.hasRemoved(id) {
+            return responder.rejectPeer(
+                handle, .misdirectedHost, "node \(id) \(PeerValidator.removalMessage)")
+        }
+        guard let peer = roster.peers.first(where: { $0.id == id }) else {
+            return responder.rejectPeer(
+                handle, .misdirectedHost, "another node is meant; this is \(roster.own)")
+        }
+        // It may have moved: then the old place does not answer, and it is sought at the new one.
+        if let url = request.fieldText("parley-peer-url"), url != roster.member(peer.id)?.url {
+            environment.roster.announce(url, for: peer.id)
+            peerSender.greet(peer.id)
+        }
+        let reply = core.eligibility.testimony(of: core.node, for: peer.id)
+        let response = Response(status: 200, contentType: "text/plain", body: reply.encode())
+        transport.respond(to: handle, response)
+    }
+
+    /// Whether the report is about such a question.
+    func handleReport(_ event: PeerReport) -> Bool {
+        switch event {
+        case .answered(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
+            var reply = status == 200 ? Testimony(decoding: body) : nil
+            // This is what the release before says to what it does not know; anybody else may say 404, too.
+            if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") {
+                reply = .unaware
+                formatLevels.recordLegacyPeer()
+            }
+            recordReply(reply, to: batch, from: peer)
+            if !validator.isHistoryRejected(status, body, by: peer), validator.indicatesRemoval(status, body)
+            {
+                validator.recordRemoval(by: peer)
+            }
+        case .failed(let peer, let batch, _, _) where batch >= Self.firstQueryNumber:
+            recordReply(nil, to: batch, from: peer)
+        default: return false
+        }
+        return true
+    }
+
+    private func recordReply(_ reply: Testimony?, to batch: UInt64, from peer: NodeID) {
+        log(
+            core.eligibility.take(
+                reply, to: batch ^ Self.firstQueryNumber, from: peer, &core.node, at: now, wall: logTime))
+    }
+}

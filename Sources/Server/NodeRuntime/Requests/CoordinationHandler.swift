@@ -1,0 +1,201 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// Completes requests for locks, queues and the like, which may wait in the replicated state or be retried
+/// until there is work.
+final class CoordinationHandler: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let waiters: Waiters
+    private let outbox: Outbox
+    private let tracer: RequestTracer
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let submitter: CommandSubmitter
+    private let explainer: WriteExplainer
+    private let rateLimits: RateLimitEnforcer
+    private let staleness: StalenessPolicy
+    private let longPolls: LongPollManager
+    private let holds: HoldManager
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, waiters: Waiters, outbox: Outbox, tracer: RequestTracer,
+        responder: Responder, permissions: PermissionChecker, submitter: CommandSubmitter,
+        explainer: WriteExplainer, rateLimits: RateLimitEnforcer, staleness: StalenessPolicy,
+        longPolls: LongPollManager, holds: HoldManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.waiters = waiters
+        self.outbox = outbox
+        self.tracer = tracer
+        self.responder = responder
+        self.permissions = permissions
+        self.submitter = submitter
+        self.explainer = explainer
+        self.rateLimits = rateLimits
+        self.staleness = staleness
+        self.longPolls = longPolls
+        self.holds = holds
+    }
+
+    /// Ends a request that waits in the replicated state.
+    func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
+        // Only the node's own end comes before that of the request.
+        longPolls.cancel(waiter)
+        let code = plan.once == nil ? ProblemCode.shuttingDown : .outcomeUnknown
+        responder.reject(waiter.handle, code, plan.traits, requestID: request)
+    }
+
+    /// Ends a request that waited for work and got none.
+    func timeOut(_ waiter: Waiter, plan: WritePlan) {
+        if let outage = staleness.outage(maxLag: .zero) { return longPolls.fail(waiter, outage) }
+        transport.watch(waiter.handle, false)
+        guard let outcome = plan.repeats?.nothing else { return }
+        responder.send(
+            waiter.handle,
+            responder.api.render(write: plan, outcome: outcome, context: core.responseContext()))
+    }
+
+    /// The command of a request was applied, and was not refused. It may have to wait; and a client that has
+    /// gone meanwhile must not hold anything.
+    func finish(
+        _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
+    ) {
+        guard transport.isWaiting(handle) else {
+            waiters.finishTry(handle)
+            return releaseUnclaimed(plan, id, outcome)
+        }
+        if parkForRetry(plan, outcome, on: handle) { return }
+        if outcome.isWaiting { return wait(for: id, plan, on: handle) }
+        if let message = plan.message,
+            let (record, deliveries) = responder.nativeAPI.record(
+                of: plan, id: id, outcome: outcome, at: wall)
+        {
+            outbox.add(record, deliveries, by: permissions.user(on: handle))
+            if message.wait != nil { return longPolls.awaitDelivery(of: id, message, on: handle) }
+        }
+        let context = explainer.writeContext(plan, id)
+        let response = responder.api.render(write: plan, outcome: outcome, context: context)
+        guard plan.hold != nil, let lease = holds.heldLease(outcome), response.status < 300 else {
+            return responder.send(handle, response)
+        }
+        holds.begin(lease, plan, id, on: handle, response, HeldMember(outcome))
+    }
+
+    /// The client is gone before it could hear what it was given. If it has a key it may come back for it.
+    private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
+        guard plan.once == nil else { return }
+        if submitter.isHeld(by: id) { return submitter.abandon(id) }
+        // A lease that was only renewed may be another user's, and the caller is no longer known.
+        if case .coordinated(.lease(.renewed)) = outcome, core.node.replica.keyspace.access.isEnabled {
+            return
+        }
+        guard plan.hold?.endsAtOnce == true, let lease = holds.heldLease(outcome) else { return }
+        submitter.submitInternal(.lease(.revoke(id: lease.id)))
+    }
+
+    /// A client waits for the end of a request that waits in the state: its own, or the one that it repeats.
+    func wait(
+        for request: RequestID, _ plan: WritePlan, on handle: RequestHandle, isRepeat: Bool = false
+    ) {
+        guard transport.isWaiting(handle) else { return }
+        guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
+            // With a key the client may come back for its place.
+            if plan.once == nil { submitter.abandon(request) }
+            return
+        }
+        waiters.insert(
+            Waiter(
+                handle: handle, cause: .end(of: request, plan, isRepeat: isRepeat), deadline: .never))
+        tracer.markParked(handle)
+        transport.watch(handle)
+    }
+
+    /// A request that waited in the state has come to its end.
+    func settle(_ id: RequestID, _ outcome: Outcome) {
+        for waiter in waiters.take(endOf: id) {
+            guard case .end(_, let plan, let isRepeat) = waiter.cause else { continue }
+            longPolls.dropIfSilent(waiter.handle)
+            transport.watch(waiter.handle, false)
+            finish(
+                plan, id, isRepeat ? .replayed(outcome, original: id) : outcome, on: waiter.handle)
+        }
+    }
+
+    /// The state was replaced by a snapshot: requests may have come to their ends unheard.
+    func stateReplaced() {
+        for request in waiters.requests {
+            switch core.node.replica.keyspace.seatOutcome(of: request) {
+            case .waiting: continue
+            case .granted(let grant): settle(request, .coordinated(.seat(.granted(grant))))
+            default:
+                // It came to an end that nobody remembers. A party that arrives again is told where it
+                // stands.
+                for waiter in waiters.take(endOf: request) {
+                    guard case .end(_, let plan, _) = waiter.cause else { continue }
+                    transport.watch(waiter.handle, false)
+                    responder.reject(waiter.handle, .outcomeUnknown, plan.traits, requestID: request)
+                }
+            }
+        }
+    }
+
+    /// Whether a request that came back with nothing waits for something to change: for a message, or for the
+    /// queue itself, which begins with its first message.
+    private func parkForRetry(_ plan: WritePlan, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
+        guard let options = plan.repeats else { return false }
+        guard outcome.isEmptyReceive || outcome.isMissingQueue else {
+            waiters.finishTry(handle)
+            for row in plan.awaitedRows { retryOldest(at: row) }
+            return false
+        }
+        let start = inFlight[handle]?.began ?? now
+        let end = waiters.waitEnd(of: handle, options, since: start)
+        guard now < end, !environment.isStopping, !waiters.isFull else { return false }
+        guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
+            waiters.finishTry(handle)
+            return true
+        }
+        waiters.insert(Waiter(handle: handle, cause: .turn(at: options.row, plan), deadline: end))
+        tracer.markParked(handle)
+        transport.watch(handle)
+        return true
+    }
+
+    /// A request was refused. If it was one that was tried again, the next one tries in its place, a moment
+    /// later: where one was refused because there is no leader or too much to do, so would they all be.
+    func endAttempt(_ plan: WritePlan, on handle: RequestHandle) {
+        guard waiters.finishTry(handle) else { return }
+        for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
+    }
+
+    /// Lets the one that has waited longest for a row try again: each change of the row lets one try, and
+    /// whoever gets something lets the next one.
+    func retryOldest(at row: RowKey) {
+        guard !waiters.isEmpty, waiters.has(.row(row)) else { return }
+        let keyspace = core.node.replica.keyspace
+        guard keyspace.mayHaveWork(at: row) else { return }
+        var oldest: (handle: RequestHandle, plan: WritePlan)?
+        repeat {
+            oldest = waiters.takeOldest(at: row) { $0.mayFind(in: keyspace) }
+        } while oldest.map { longPolls.dropIfSilent($0.handle) } ?? false
+        guard let (handle, plan) = oldest else { return }
+        let id = core.nextRequestID()
+        inFlight.note(id, on: handle)
+        submitter.submit(
+            plan.operation(at: core.node.replica.keyspace.revision),
+            token: core.pending.insert(.write(handle, plan)), id: id,
+            deadline: now + plan.timeout, once: plan.once, on: handle)
+    }
+}

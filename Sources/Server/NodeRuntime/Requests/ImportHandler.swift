@@ -1,0 +1,70 @@
+import API
+import Platform
+import Primitives
+import Store
+
+/// Drives imports: one command or one bounded step of parsing at a time.
+final class ImportHandler: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let callers: Callers
+    private let responder: Responder
+    private let submitter: CommandSubmitter
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, callers: Callers, responder: Responder,
+        submitter: CommandSubmitter
+    ) {
+        self.environment = environment
+        self.core = core
+        self.callers = callers
+        self.responder = responder
+        self.submitter = submitter
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in core.pending.hasPausedImports ? .zero : .never }
+        scheduler.on(.admission) { [self] in if core.pending.hasPausedImports { resumePaused() } }
+    }
+
+    func begin(_ plan: ImportPlan, on handle: RequestHandle) {
+        guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
+        advance(
+            PendingRequest.Importing(
+                handle: handle, plan: plan, deadline: now + plan.timeout,
+                requestID: nextID(on: handle)))
+    }
+
+    private func nextID(on handle: RequestHandle) -> RequestID {
+        core.nextRequestID().sent(by: callers.known(on: handle))
+    }
+
+    /// Gives each paused import another step.
+    private func resumePaused() {
+        for importing in core.pending.takePausedImports() { advance(importing) }
+    }
+
+    /// Takes an import one step further, after the outcome of its last command if it had one.
+    func advance(_ importing: PendingRequest.Importing, after outcome: BatchOutcome? = nil) {
+        let start = Clock.now()
+        if let outcome { importing.plan.record(outcome) }
+        let step = importing.plan.next()
+        // The client's timeout is for committing, not for parsing.
+        importing.deadline = importing.deadline + (Clock.now() - start)
+        let handle = importing.handle
+        switch step {
+        case .pause: core.pending.pause(importing)
+        case .commit(let batch, let once):
+            submitter.submit(
+                batch.operation, token: core.pending.insert(.importing(importing)), id: nextID(on: handle),
+                deadline: importing.deadline, once: once, on: handle)
+        case .finish:
+            if let code = importing.plan.failure {
+                return responder.reject(handle, code, importing.plan.traits, requestID: importing.requestID)
+            }
+            var context = core.responseContext()
+            context.requestID = importing.requestID
+            responder.send(handle, responder.nativeAPI.render(import: importing.plan, context: context))
+        }
+    }
+}

@@ -1,0 +1,298 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import TLS
+import WatchProtocol
+import Watches
+
+/// Serves reads and long polls. Large responses are rendered on another thread.
+final class ReadHandler: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let waiters: Waiters
+    private let callers: Callers
+    private let longReadQueue: Mailbox<LongRead?>
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let permissions: PermissionChecker
+    private let staleness: StalenessPolicy
+    private let longPolls: LongPollManager
+    private let streamer: StreamManager
+    private let watches: WatchManager
+    /// How many answers are being made apart.
+    private(set) var backgroundReadCount = 0
+    /// Reads that wait until history is complete, one for each connection at most.
+    private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, waiters: Waiters, callers: Callers, longReadQueue: Mailbox<LongRead?>,
+        buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
+        staleness: StalenessPolicy, longPolls: LongPollManager, streamer: StreamManager, watches: WatchManager
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.waiters = waiters
+        self.callers = callers
+        self.longReadQueue = longReadQueue
+        self.buffers = buffers
+        self.responder = responder
+        self.permissions = permissions
+        self.staleness = staleness
+        self.longPolls = longPolls
+        self.streamer = streamer
+        self.watches = watches
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.deliver) { [self] in if !historicalReads.isEmpty { resumeHistoricalReads() } }
+    }
+
+    /// Resumes a long poll.
+    func resume(_ waiter: Waiter, plan: ReadPlan, isOver: Bool) {
+        let handle = waiter.handle
+        var context = readContext(consistency(plan.freshness))
+        if plan.traits.flags.contains(.explain) { context.explanation = explanation(ofReadOn: handle) }
+        switch render(plan, on: handle, context) {
+        case .wait where isOver: confirmUnchanged(plan, waiter)
+        case .wait: waiters.insert(waiter)
+        case .long: renderInBackground(plan, on: handle, context, until: waiter.deadline, isFinal: false)
+        case let result: deliver(result, to: plan, on: handle)
+        }
+    }
+
+    /// Resumes a read that waits for a revision.
+    func resume(_ waiter: Waiter, plan: ReadPlan, revision: Revision, isOver: Bool) {
+        if core.node.replica.keyspace.revision >= revision {
+            attempt(plan, on: waiter.handle, consistency: consistency(plan.freshness), since: now)
+        } else if isOver {
+            responder.reject(
+                waiter.handle, .tooStale, plan.traits, detail: notReached(revision), lag: core.lagMilliseconds
+            )
+        } else {
+            waiters.insert(waiter)
+        }
+    }
+
+    /// Handles a read whose read index could not be obtained.
+    func fail(_ plan: ReadPlan, on handle: RequestHandle, since start: Instant, _ code: ProblemCode) {
+        // It was only asked whether the client knows more than the cluster.
+        if case .stale(nil, _) = plan.freshness.level {
+            return attempt(plan, on: handle, consistency: .stale, since: start)
+        }
+        responder.reject(handle, code, plan.traits)
+    }
+
+    private enum ReadPath { case now, later, never }
+
+    /// Whether something may be answered from this node's state now, after a read round, or not.
+    private func readPath(
+        _ freshness: Freshness, _ traits: RequestTraits, on handle: RequestHandle
+    ) -> ReadPath {
+        switch freshness.level {
+        case .linearizable where core.node.isRemoved:
+            responder.reject(
+                handle, .noLeader, traits,
+                detail: "this node \(PeerValidator.removalMessage): ask another one")
+            return .never
+        case .linearizable: return .later
+        case .stale(let maxLag, let orLinearizable):
+            guard let maxLag, core.node.replica.raft.role != .leader else { return .now }
+            let current =
+                core.node.replica.currentAsOf ?? (isPlanted(.oldCopyIsFresh) ? environment.startedAt : nil)
+            if let current, now - current <= maxLag { return .now }
+            if orLinearizable { return .later }
+            let reason = "no leader has confirmed this node's copy since its start: nobody knows its age"
+            responder.reject(
+                handle, .tooStale, traits, detail: current == nil ? reason : nil, lag: core.lagMilliseconds)
+            return .never
+        }
+    }
+
+    func read(_ plan: ReadPlan, on handle: RequestHandle) {
+        switch readPath(plan.freshness, plan.traits, on: handle) {
+        case .now where plan.knownRevision <= core.node.replica.keyspace.revision:
+            attempt(plan, on: handle, consistency: .stale, since: now)
+        case .now, .later:
+            let token = core.pending.insert(.read(handle, plan, since: now))
+            core.step(.read(token: token, deadline: now + plan.freshness.timeout))
+        case .never: break
+        }
+    }
+
+    /// Answers a read, or holds it back until its revision is reached or its key has changed.
+    func attempt(
+        _ plan: ReadPlan, on handle: RequestHandle, consistency: AnswerContext.Consistency,
+        since start: Instant,
+        readIndex: Instant.Span? = nil
+    ) {
+        if consistency == .stale, let wanted = plan.freshness.minRevision,
+            core.node.replica.keyspace.revision < wanted
+        {
+            return longPolls.park(
+                handle, .revision(wanted, plan), until: start + plan.freshness.timeout, plan.traits)
+        }
+        var context = readContext(consistency)
+        if plan.target.showsTimers { context.timeLeft = core.timeLeft() }
+        if plan.traits.flags.contains(.explain) {
+            context.explanation = explanation(ofReadOn: handle, readIndex: readIndex)
+        }
+        respond(plan, on: handle, context, until: start + (plan.wait ?? .zero))
+    }
+
+    /// Answers a read from the present state, now or when there is news, which it awaits until `deadline`.
+    private func respond(
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, until deadline: Instant
+    ) {
+        switch render(plan, on: handle, context) {
+        case .wait: longPolls.park(handle, .change(plan), until: deadline, plan.traits)
+        case .long: renderInBackground(plan, on: handle, context, until: deadline, isFinal: false)
+        case let result: deliver(result, to: plan, on: handle)
+        }
+    }
+
+    /// Gives a client what a read came to, if that is an answer.
+    private func deliver(_ result: ReadAnswer, to plan: ReadPlan, on handle: RequestHandle) {
+        switch result {
+        case .answer(let response) where !buffers.mayBuffer(response.body.count, on: handle):
+            let detail = "too many large responses are waiting for their clients (--memory-limit)"
+            responder.reject(handle, .overloaded, plan.traits, detail: detail)
+        case .answer(let response): responder.send(handle, response)
+        case .stream(let head, let lines):
+            permissions.recordVisibleKeys(of: plan, on: handle)
+            responder.sendInParts(handle, head, .lines(lines))
+        case .watch(let head, let request): watches.begin(handle, head, request, plan)
+        case .seatWatch(let head, let watch):
+            staleness.set(maxLag: plan.freshness.maxLag, on: handle)
+            streamer.begin(
+                SeatSource(
+                    watch.view, states: streamer.lockStates, core: core, staleness: staleness,
+                    api: responder.nativeAPI), head, limit: watch.most, wait: watch.wait, plan.traits,
+                on: handle)
+        case .wait, .long: preconditionFailure("a read without an answer")
+        }
+    }
+
+    /// For `?explain`: how long it took to be sure of the state, and all until now.
+    private func explanation(
+        ofReadOn handle: RequestHandle, readIndex: Instant.Span? = nil
+    ) -> AnswerContext.Explanation {
+        var stages: [AnswerContext.Explanation.Stage] = []
+        if let readIndex { stages.append(.init(name: "readindex", duration: readIndex)) }
+        if let start = inFlight[handle]?.began {
+            stages.append(.init(name: "total", duration: Clock.now() - start))
+        }
+        return .init(stages: stages)
+    }
+
+    private func readContext(_ consistency: AnswerContext.Consistency) -> AnswerContext {
+        var context = core.responseContext()
+        context.time = wall
+        context.consistency = consistency
+        if consistency == .stale {
+            context.lagMilliseconds = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
+        }
+        return context
+    }
+
+    func consistency(_ freshness: Freshness) -> AnswerContext.Consistency {
+        freshness.level == .linearizable ? .linearizable : .stale
+    }
+
+    /// The answer to a read as whoever asks may have it, by the rights of this moment.
+    private func render(
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, isFinal: Bool = false
+    ) -> ReadAnswer {
+        // In its place: to ask this object for the state copies it.
+        func render(from node: inout Node) -> ReadAnswer {
+            responder.api.render(
+                read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
+        }
+        guard let known = callers.known(on: handle) else { return render(from: &core.node) }
+        // Most are answered before any right has changed.
+        if !permissions.isCurrent(known), let rejection = callers[handle].flatMap(permissions.rejection(of:))
+        {
+            return .answer(
+                responder.api.problem(NativeAPI.problem(rejection), traits: plan.traits, context: context))
+        }
+        switch plan.target {
+        // The right to the key is all that there is to look at.
+        case .key, .history: return render(from: &core.node)
+        default:
+            return responder.api.render(
+                read: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
+                isFinal: isFinal)
+        }
+    }
+
+    /// Answers those who have waited for history, once that is complete.
+    private func resumeHistoricalReads() {
+        guard core.node.replica.keyspace.isHistoryComplete else { return }
+        for (handle, plan, deadline) in historicalReads where transport.isWaiting(handle) {
+            respond(plan, on: handle, readContext(consistency(plan.freshness)), until: deadline)
+        }
+        historicalReads = []
+    }
+
+    /// Has a read answered from the present state without anybody waiting for it but the client.
+    private func renderInBackground(
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, until deadline: Instant,
+        isFinal: Bool
+    ) {
+        guard core.node.replica.keyspace.isHistoryComplete || !plan.looksBack else {
+            return historicalReads.append((handle, plan, deadline))
+        }
+        var read = LongRead(
+            handle: handle, plan: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
+            deadline: deadline, isFinal: isFinal)
+        read.context.mayTakeLong = true
+        guard longReadQueue.post(read) else {
+            return responder.reject(
+                handle, .overloaded, plan.traits, detail: "too many long lists are being made")
+        }
+        backgroundReadCount += 1
+        permissions.recordVisibleKeys(of: plan, on: handle)
+    }
+
+    /// A long answer is made.
+    func finishBackgroundRead(_ result: LongReadResult) {
+        backgroundReadCount -= 1
+        guard transport.isWaiting(result.handle) else { return }
+        if case .wait = result.answer {
+            let plan = result.plan
+            // The next attempt is filtered by the permissions of its own time.
+            callers[result.handle]?.sight = nil
+            return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
+        }
+        deliver(result.answer, to: result.plan, on: result.handle)
+    }
+
+    /// A long poll has timed out without a change. "Not modified" is a read like any other, and has to be as
+    /// fresh as the client asked.
+    private func confirmUnchanged(_ plan: ReadPlan, _ waiter: Waiter) {
+        var plan = plan
+        plan.wait = nil
+        let handle = waiter.handle
+        if plan.freshness.level == .linearizable, !environment.isStopping, staleness.permanentOutage == nil {
+            let token = core.pending.insert(.read(handle, plan, since: now))
+            return core.step(.read(token: token, deadline: now + staleness.minTimeout))
+        }
+        // A node that stops does not wait for a read round.
+        let maxLag = plan.freshness.level == .linearizable ? .zero : waiter.cause.maxLag
+        if let outage = staleness.outage(maxLag: maxLag) { return longPolls.fail(waiter, outage) }
+        attempt(plan, on: handle, consistency: .stale, since: now)
+    }
+
+    private func notReached(_ wanted: Revision) -> String {
+        "this node has applied revision \(core.node.replica.keyspace.revision), not yet \(wanted)"
+    }
+}

@@ -1,0 +1,123 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// Proposes client writes, and responds when they are applied or rejected.
+final class WriteHandler: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let inFlight: RequestsUnderWay
+    private let callers: Callers
+    private let outbox: Outbox
+    private let quorum: QuorumMonitor
+    private let buffers: ResponseBuffers
+    private let responder: Responder
+    private let submitter: CommandSubmitter
+    private let explainer: WriteExplainer
+    private let longPolls: LongPollManager
+    private let membershipWaits: MembershipChangeWaits
+    private let coordination: CoordinationHandler
+    /// Large responses to committed writes that wait for memory, one per connection at most.
+    private var deferredResponses:
+        [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: AnswerContext)] = []
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        inFlight: RequestsUnderWay, callers: Callers, outbox: Outbox, quorum: QuorumMonitor,
+        buffers: ResponseBuffers, responder: Responder, submitter: CommandSubmitter,
+        explainer: WriteExplainer, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
+        coordination: CoordinationHandler
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.inFlight = inFlight
+        self.callers = callers
+        self.outbox = outbox
+        self.quorum = quorum
+        self.buffers = buffers
+        self.responder = responder
+        self.submitter = submitter
+        self.explainer = explainer
+        self.longPolls = longPolls
+        self.membershipWaits = membershipWaits
+        self.coordination = coordination
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.addDeadline { [self] in hasReadyResponse ? .zero : .never }
+        scheduler.on(.deliver) { [self] in if !deferredResponses.isEmpty { sendDeferredResponses() } }
+    }
+
+    func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
+        if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.repeats != nil
+        {
+            if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
+            return coordination.finish(plan, id, outcome, on: handle)
+        }
+        if case .replayed(let first, let original) = outcome {
+            if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
+            if first.isWaiting { return coordination.wait(for: original, plan, on: handle, isRepeat: true) }
+            if var message = plan.message, message.wait != nil, outbox.record(original) != nil {
+                message.isRepeat = true
+                return longPolls.awaitDelivery(of: original, message, on: handle)
+            }
+        }
+        coordination.endAttempt(plan, on: handle)
+        respond(to: plan, outcome, explainer.writeContext(plan, id), on: handle)
+    }
+
+    func fail(
+        _ plan: WritePlan, _ id: RequestID, _ code: ProblemCode, detail: String?, on handle: RequestHandle
+    ) {
+        coordination.endAttempt(plan, on: handle)
+        let explanation = plan.traits.flags.contains(.explain) ? explainer.explanation(ofFailed: id) : nil
+        responder.reject(handle, code, plan.traits, detail: detail, requestID: id, explanation: explanation)
+    }
+
+    func write(_ plan: WritePlan, on handle: RequestHandle) {
+        guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
+        let operation = plan.operation(at: core.node.replica.keyspace.revision)
+        if let risk = quorum.quorumRisk(in: operation) {
+            return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
+        }
+        if operation.leastLevel > core.node.replica.keyspace.agreedLevel {
+            if let older = plan.withoutFencing { return write(older, on: handle) }
+            return responder.reject(handle, .upgradeUnfinished, plan.traits)
+        }
+        let token = core.pending.insert(.write(handle, plan))
+        let id = core.nextRequestID().sent(by: callers.known(on: handle))
+        inFlight.note(id, on: handle)
+        if plan.traits.flags.contains(.explain) { explainer.begin(id) }
+        submitter.submit(
+            operation, token: token, id: id, deadline: now + plan.timeout, once: plan.once, on: handle)
+    }
+
+    /// Responds to a committed write. It can't be rejected, so a large response waits until there is memory.
+    private func respond(
+        to plan: WritePlan, _ outcome: Outcome, _ context: AnswerContext, on handle: RequestHandle
+    ) {
+        let response = responder.api.render(write: plan, outcome: outcome, context: context)
+        guard response.body.count <= ResponseBuffers.smallOutput || buffers.hasSpareMemory else {
+            return deferredResponses.append((handle, plan, outcome, context))
+        }
+        responder.send(handle, response)
+    }
+
+    /// Whether a deferred response could be sent at once.
+    private var hasReadyResponse: Bool { !deferredResponses.isEmpty && buffers.hasSpareMemory }
+
+    private func sendDeferredResponses() {
+        deferredResponses.removeAll { !transport.isWaiting($0.handle) }
+        while hasReadyResponse {
+            let next = deferredResponses.removeFirst()
+            respond(to: next.plan, next.outcome, next.context, on: next.handle)
+        }
+    }
+}

@@ -1,0 +1,93 @@
+import API
+import Consensus
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// Watches the free space of the data directory, and frees some by checkpoints when it is low.
+final class DiskSpaceMonitor: EnvironmentAccess {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let metrics: NodeMetrics
+    /// Whether the log could not get its next segment.
+    var isLogShort = false
+    /// Set while the disk has too little free space.
+    private(set) var shortage: Shortage?
+    /// What is free on the disk and what is needed, where this node only goes on with what it holds back.
+    private(set) var reserveUse: (free: Int, needed: Int)?
+    /// When another checkpoint is asked for next to make the log shorter, and how long to wait then.
+    private var nextReclaim = Instant.zero
+    private var reclaimInterval = DiskSpaceMonitor.minReclaimInterval
+    private static let minReclaimInterval = Instant.Span.milliseconds(300)
+    private var reserve: DiskReserve
+
+    init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics) {
+        self.environment = environment
+        self.core = core
+        self.metrics = metrics
+        reserve = DiskReserve(in: environment.configuration.dataDirectory)
+    }
+
+    /// Deletes the reserve file if the disk is full. Returns whether that freed space.
+    func releaseReserve() -> Bool { shortage != nil && reserve.release() }
+
+    /// About the size of the next checkpoint.
+    private var checkpointBytes: Int { core.node.replica.keyspace.checkpointBytes }
+
+    /// There must always be room for the log's next segment, and for a checkpoint, without which the log
+    /// would never get shorter again.
+    func check() {
+        let segment = WAL.Limits().segmentBytes
+        guard var disk = FileSystemRoom(of: configuration.dataDirectory) else { return }
+        let needed = checkpointBytes + segment
+        let free = disk.free
+        if disk.free < needed + segment {
+            // What is held already counts; it is asked for only when that matters.
+            disk.free += (reserve.isThere ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
+        } else {
+            reserve.take()
+        }
+        // Once writes are refused some more has to be free, so that they don't come and go.
+        let margin = shortage == nil ? 0 : segment / 8
+        let isShort = isLogShort || disk.free < needed + margin
+        let wasShort = shortage != nil
+        reserveUse = free < needed && !isShort ? (free, needed) : nil
+        shortage =
+            isShort ? Shortage(kind: .disk, node: configuration.name, present: disk.free, bound: needed) : nil
+        if isShort != wasShort {
+            core.step(.log(.storage(isShortOfSpace: isShort)))
+            report(
+                .warning(
+                    isShort
+                        ? "the disk is full: this node leads, and refuses writes, only if no other can lead"
+                        : "the disk has room again"))
+            reclaimInterval = Self.minReclaimInterval
+        }
+        if isShort, now >= nextReclaim { reclaimSpace(segment: segment) }
+    }
+
+    private var hasSpareSegment: Bool {
+        let names = try? PosixDisk().list(configuration.dataDirectory + "/log")
+        return names?.contains { $0.hasSuffix(".spare") } ?? false
+    }
+
+    /// Asks for another checkpoint if the log or the older checkpoints would get shorter by it: two of them,
+    /// one after the other, take away all that was deleted.
+    private func reclaimSpace(segment: Int) {
+        nextReclaim = now + reclaimInterval
+        let kept = ((try? configuration.checkpointStore.list()) ?? []).reduce(0) { $0 + $1.bytes }
+        let next = checkpointBytes
+        guard metrics.logBytes > 2 * segment || kept > 2 * next + next / 2 + 8 << 20 else { return }
+        reclaimInterval = min(reclaimInterval * 2, .seconds(60))
+        core.node.wantCheckpoint(at: now, wall: wall)
+    }
+}
+
+extension NodeConfiguration {
+    var checkpointStore: CheckpointStore<PosixDisk> {
+        CheckpointStore(disk: PosixDisk(), directory: dataDirectory + "/checkpoints")
+    }
+}

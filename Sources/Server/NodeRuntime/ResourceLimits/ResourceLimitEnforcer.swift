@@ -1,0 +1,241 @@
+import API
+import Consensus
+import Diagnostics
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// Checks memory and disk ten times a second while the node is active. It gives the replica its allowance for
+/// writes, and reports shortages to the peers.
+final class ResourceLimitEnforcer: LoopComponent {
+    let environment: NodeEnvironment
+    private let core: ReplicaCore
+    private let transport: any ClientTransport
+    private let doctor: Doctor
+    private let inboxes: Inboxes
+    private let checkpointQueue: Mailbox<CheckpointCommand>
+    private let buffers: ResponseBuffers
+    private let submitter: CommandSubmitter
+    private let diskSpace: DiskSpaceMonitor
+    /// Reports the cluster's shortage and this node's own to the peers.
+    private let publish: (Shortage?, Shortage?) -> Void
+    /// Measures the process's memory in bytes.
+    private let measureMemory: () -> Int
+    /// What room there is in memory and on disk.
+    private var usage: RoomWatch
+
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, doctor: Doctor,
+        inboxes: Inboxes, checkpointQueue: Mailbox<CheckpointCommand>, buffers: ResponseBuffers,
+        submitter: CommandSubmitter, diskSpace: DiskSpaceMonitor,
+        publish: @escaping (Shortage?, Shortage?) -> Void, measureMemory: @escaping () -> Int
+    ) {
+        self.environment = environment
+        self.core = core
+        self.transport = transport
+        self.doctor = doctor
+        self.inboxes = inboxes
+        self.checkpointQueue = checkpointQueue
+        self.buffers = buffers
+        self.submitter = submitter
+        self.diskSpace = diskSpace
+        self.publish = publish
+        self.measureMemory = measureMemory
+        usage = RoomWatch(budget: environment.memoryBudget)
+    }
+
+    func register(with scheduler: TurnScheduler) {
+        scheduler.on(.wake) { [self] in
+            if usage.nextLook <= now || (usage.earlyLook <= now && hasSettledWrites) { check() }
+        }
+    }
+
+    /// Why writes that consume space are rejected; nil if they are not.
+    var shortage: Shortage? { usage.obstacle }
+    var usedMemory: Int { usage.used }
+
+    func recordPeerStatus(_ query: [UInt8], from peer: NodeID) { usage.hear(query, from: peer, at: now) }
+    func recordMemoryLimit(_ header: String?, of peer: NodeID) {
+        usage.planner.record(limit: header, of: peer)
+    }
+
+    func recordLogSpace(isShort: Bool) {
+        // The next resource check passes this on, together with the free space.
+        diskSpace.isLogShort = isShort
+        usage.nextLook = .zero
+    }
+
+    func checkpointBegan() { (usage.frozenState, usage.usedAtFreeze) = (stateBytes, usage.used) }
+
+    /// The memory and disk measurements for the diagnostics.
+    func stats() -> [any Judged] {
+        var disk = DiskFigures(folder: configuration.dataDirectory)
+        disk.shortage = diskSpace.shortage.map { ($0.present, $0.bound) } ?? diskSpace.reserveUse
+        disk.hasReserve = diskSpace.reserveUse != nil
+        disk.refusesWrites = usage.obstacle?.kind == .disk
+        disk.isStalled = core.node.replica.isStalled
+        let syncs = doctor.lastSyncs(at: now)
+        (disk.syncs, disk.slowSyncs, disk.took) = (syncs.count, syncs.slow, syncs.took)
+        let memory = MemoryFigures(
+            used: usage.used, warning: usage.budget.warning, limit: usage.budget.limit,
+            isFull: usage.ownMemory != nil, categories: memoryBreakdown.categories)
+        return [memory, disk]
+    }
+
+    private func check() {
+        usage.nextLook = now + RoomWatch.pause
+        usage.forget(at: now)
+        checkMemory()
+        // Otherwise they would keep large responses from everyone until the write timeout.
+        if !buffers.hasSpareMemory { transport.dropReaders(stalledFor: .seconds(2)) }
+        diskSpace.check()
+        usage.ownDisk = diskSpace.shortage
+        let leader = core.node.replica.raft.leader
+        let isLeader = leader == roster.own
+        let shortage = usage.findObstacle(leader: leader, own: roster.own, members: roster.members.count)
+        if (shortage?.kind == .disk) != (usage.obstacle?.kind == .disk) {
+            core.node.noteFullDisks(shortage?.kind == .disk, at: now, wall: wall)
+        }
+        usage.obstacle = shortage
+        let (own, shared) = (usage.ownRoom(state: stateBytes), sharedAllowance)
+        let bytes = shortage == nil ? min(own, shared) : 0
+        usage.earlyLook = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
+        core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
+        logChanges(shortage)
+        if isLeader, shortage?.kind == .memory || usage.used >= usage.budget.warning { compactHistory() }
+        if isLeader { proposeCacheBudget() }
+        publish(usage.obstacle, usage.ownMemory ?? usage.ownDisk)
+    }
+
+    /// Whether everything that was admitted since the last look is in the store, and so in the memory in use.
+    /// A small allowance is then renewed early: else a fast client would be refused while there is memory.
+    private var hasSettledWrites: Bool {
+        // `inout`, because reading the property would copy the node.
+        func read(_ node: inout Node) -> Bool {
+            node.replica.raft.lastIndex == node.replica.keyspace.appliedIndex
+        }
+        return core.pending.isEmpty && read(&core.node)
+    }
+
+    /// Why a write was refused for want of room. Where no shortage is known yet, more came since the leader's
+    /// last look than there was memory for; all hold the same, so its memory is much like this node's. If
+    /// that has plenty, it is the leader's disk.
+    var rejectionReason: (code: ProblemCode, detail: String?) {
+        let hasMemory = usage.budget.room(using: usage.used) > 64 << 20
+        guard let shortage = usage.obstacle ?? usage.ownDisk ?? (hasMemory ? nil : memoryShortage) else {
+            if sharedAllowance <= 64 << 20 {
+                return (.memoryFull, "writes come faster than the node with the least memory can take them")
+            }
+            return (.storageFull, "the leader has too little free on its disk")
+        }
+        return (shortage.problem, shortage.words)
+    }
+
+    /// About the bytes that the store holds.
+    private var stateBytes: Int { core.node.replica.keyspace.stateBytes }
+
+    private var sharedAllowance: Int {
+        usage.sharedRoom(
+            state: stateBytes, smallestLimit: core.node.replica.keyspace.coordination.budget.memoryLimit)
+    }
+
+    /// A checkpoint was written, or will not be.
+    func checkpointEnded(hasFailed: Bool) {
+        usage.frozenState = nil
+        if hasFailed, diskSpace.releaseReserve() { usage.wantsCheckpoint = true }
+        // One more look at what was freed with it.
+        usage.highState = max(usage.highState, stateBytes + 16 << 20)
+        guard usage.wantsCheckpoint else { return }
+        usage.wantsCheckpoint = false
+        core.node.wantCheckpoint(at: now, wall: wall)
+    }
+
+    private var memoryShortage: Shortage {
+        Shortage(kind: .memory, node: configuration.name, present: usage.used, bound: usage.budget.limit)
+    }
+
+    private func checkMemory() {
+        usage.used = measureMemory()
+        let state = stateBytes
+        if isCheckpointTooCostly(state: state), !usage.wantsCheckpoint {
+            usage.wantsCheckpoint = true
+            checkpointQueue.deliver(.giveUp)
+        }
+        usage.highState = max(usage.highState, state)
+        usage.peakState = max(usage.peakState, state)
+        usage.lowOverhead = min(usage.lowOverhead, usage.used - state)
+        // A state that was replaced by one of the same size shows only as more memory besides the state.
+        let isFreed =
+            usage.highState - state > max(8 << 20, usage.highState / 8)
+            || usage.used - state - usage.lowOverhead > usage.budget.limit / 8
+        if now >= usage.nextTrim, isFreed || usage.used >= usage.budget.full {
+            Memory.trim()
+            usage.used = measureMemory()
+            (usage.highState, usage.lowOverhead) = (state, usage.used - state)
+            usage.nextTrim = now + .seconds(1)
+        }
+        usage.ownMemory = usage.ownRoom(state: state) < 1 << 20 ? memoryShortage : nil
+        buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
+    }
+
+    /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state
+    /// was deleted, or if it is overwritten by writes that can't be refused, as on a follower catching up.
+    private func isCheckpointTooCostly(state: Int) -> Bool {
+        guard let frozen = usage.frozenState, frozen > 16 << 20 else { return false }
+        let hasGrown = usage.used - usage.usedAtFreeze > (usage.budget.limit - usage.budget.full) / 4
+        return state < frozen / 2 || usage.used >= usage.budget.critical && hasGrown
+    }
+
+    /// Before writes are refused, the older half of the history goes; then half of what is left.
+    private func compactHistory() {
+        let keyspace = core.node.replica.keyspace
+        // The member that is short may have far less memory than this one.
+        let limit = usage.obstacle.flatMap { $0.kind == .memory ? $0.bound : nil } ?? usage.budget.limit
+        guard now >= usage.compactsAt, keyspace.historyBytes > min(limit, usage.budget.limit) / 64,
+            let revision = keyspace.middleOfHistory
+        else { return }
+        usage.compactsAt = now + .seconds(1)
+        submitter.submit(
+            .compact(revision), token: core.pending.insert(.unattended), id: core.nextRequestID(),
+            deadline: now + .seconds(1), on: nil)
+    }
+
+    private func proposeCacheBudget() {
+        let proposal = usage.planner.proposal(
+            for: core.node.replica.keyspace, peers: roster.peers.map(\.id),
+            isMemoryFull: usage.obstacle?.kind == .memory, at: now)
+        guard let proposal else { return }
+        submitter.submit(
+            .act(SetCacheBudget { $0.budget = proposal }), token: core.pending.insert(.unattended),
+            id: core.nextRequestID(), deadline: now + .seconds(1), on: nil)
+    }
+
+    /// What the memory in use at the last look is used for.
+    var memoryBreakdown: MemoryBreakdown {
+        var counted = core.node.replica.memoryUsage
+        (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.byteCount)
+        return MemoryBreakdown(
+            counted: counted, used: usage.used, caches: core.node.replica.keyspace.coordination.budget,
+            entryCache: core.node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity,
+            responses: buffers.limit)
+    }
+
+    private func logChanges(_ shortage: Shortage?) {
+        let isFull = shortage?.kind == .memory
+        if isFull != usage.hasToldFull {
+            usage.hasToldFull = isFull
+            usage.warnsAt = now + .seconds(60)
+            let message = shortage.map { "writes that need room are refused: \($0.words)" }
+            report(.warning(message ?? "there is memory again: writes are taken"))
+        } else if usage.used >= usage.budget.warning, now >= usage.warnsAt {
+            usage.warnsAt = now + .seconds(60)
+            report(
+                .warning(
+                    "memory runs out: \(mebibytes(usage.used)) of \(mebibytes(usage.budget.limit)) are in use; "
+                        + "from \(mebibytes(usage.budget.full)) on writes that need room are refused"))
+        }
+    }
+}
