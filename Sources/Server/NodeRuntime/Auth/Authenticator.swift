@@ -58,9 +58,9 @@ final class Authenticator: EnvironmentAccess {
         self.rateLimits = rateLimits
     }
 
-    /// Whether a request may go on; else it was refused, or goes on later. `isUpToDate` says that this node knows
-    /// of every user and right that there was when the request came.
-    func authorize(_ pending: Asking, on handle: RequestHandle, isUpToDate: Bool = false) -> Bool {
+    /// Whether a request may go on; else it was refused, or goes on later. `isFresh` says that this node
+    /// knows of every user and right that there was when the request came.
+    func authorize(_ pending: Asking, on handle: RequestHandle, isFresh: Bool = false) -> Bool {
         guard core.node.replica.keyspace.access.isEnabled || pending.route.entry.isAboutAccess,
             let required = requiredPermissions(of: pending.request, pending.plan, pending.route)
         else { return true }
@@ -76,7 +76,7 @@ final class Authenticator: EnvironmentAccess {
                 return deny(pending, Self.unauthenticated(reason), on: handle)
             }
             inFlight.note(Principal(user: name), on: handle)
-            return authorize(Principal(user: name), required, pending, on: handle, isUpToDate: isUpToDate)
+            return authorize(Principal(user: name), required, pending, on: handle, isFresh: isFresh)
         case .unreadable:
             let reason = "Authorization is neither Bearer and a token nor Basic and a password"
             return deny(pending, Self.unauthenticated(reason), on: handle)
@@ -86,19 +86,19 @@ final class Authenticator: EnvironmentAccess {
                 return deny(pending, problem, on: handle)
             }
             guard let name = core.node.replica.keyspace.access.firstAdministrator else {
-                return deny(pending, Problem(.noAdministrator), on: handle, isUpToDate: isUpToDate)
+                return deny(pending, Problem(.noAdministrator), on: handle, isFresh: isFresh)
             }
             inFlight.note(Principal(user: name, token: MachineToken.id), on: handle)
-            return authorize(Principal(user: name), required, pending, on: handle, isUpToDate: isUpToDate)
+            return authorize(Principal(user: name), required, pending, on: handle, isFresh: isFresh)
         case .token(let id, let secret):
             let token = core.node.replica.keyspace.access.tokens[id]
             if let token { inFlight.note(Principal(user: token.user, token: id), on: handle) }
             guard let token, Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes) else {
                 let problem = Self.unauthenticated("there is no such token, or it has ended")
-                return deny(pending, problem, on: handle, isUpToDate: isUpToDate)
+                return deny(pending, problem, on: handle, isFresh: isFresh)
             }
             return authorize(
-                Principal(user: token.user, token: id), required, pending, on: handle, isUpToDate: isUpToDate)
+                Principal(user: token.user, token: id), required, pending, on: handle, isFresh: isFresh)
         case .password(let user, let password):
             // Who is not known may have typed his password in the place of his name.
             if core.node.replica.keyspace.access.users[user] != nil {
@@ -106,24 +106,24 @@ final class Authenticator: EnvironmentAccess {
             }
             let storedHash = core.node.replica.keyspace.access.users[user]?.password
             guard callers.passwords.isRight(user, password, storedHash, at: now) else {
-                if isUpToDate {
+                if isFresh {
                     verifyPassword(password, of: user, pending, on: handle)
                 } else {
                     retryAfterReadIndex(pending, handle)
                 }
                 return false
             }
-            return authorize(Principal(user: user), required, pending, on: handle, isUpToDate: isUpToDate)
+            return authorize(Principal(user: user), required, pending, on: handle, isFresh: isFresh)
         }
     }
 
     func authorize(
         _ principal: Principal, _ required: [Need], _ pending: Asking, on handle: RequestHandle,
-        isUpToDate: Bool
+        isFresh: Bool
     ) -> Bool {
         let known = KnownPrincipal(principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
         if let rejection = known.judge.refusal(of: required) {
-            return deny(pending, NativeAPI.problem(rejection), on: handle, isUpToDate: isUpToDate)
+            return deny(pending, NativeAPI.problem(rejection), on: handle, isFresh: isFresh)
         }
         permissions.setCaller(known, required, on: handle)
         if principal.token != nil, let field = pending.request.field("authorization") {
@@ -155,9 +155,9 @@ final class Authenticator: EnvironmentAccess {
     /// Refuses a request, but only once this node knows of every user and right that there was when it came:
     /// what was allowed a moment ago through another node is not refused here. Answers false.
     private func deny(
-        _ pending: Asking, _ problem: Problem, on handle: RequestHandle, isUpToDate: Bool = true
+        _ pending: Asking, _ problem: Problem, on handle: RequestHandle, isFresh: Bool = true
     ) -> Bool {
-        if isUpToDate {
+        if isFresh {
             // Who has no right to something is known all the same.
             let principal = problem.code == .permissionDenied ? inFlight[handle]?.who : nil
             guard rateLimits.admit(pending.request, on: nil, by: principal, handle) else { return false }
@@ -180,7 +180,7 @@ final class Authenticator: EnvironmentAccess {
     func retry(_ pending: Asking, on handle: RequestHandle, failure: ProblemCode = .noLeader) {
         guard transport.isWaiting(handle),
             permissions.knowsAuthState || allowsBeforeCatchUp(pending, on: handle, after: failure),
-            !core.node.replica.keyspace.access.isFounded || authorize(pending, on: handle, isUpToDate: true),
+            !core.node.replica.keyspace.access.isFounded || authorize(pending, on: handle, isFresh: true),
             rateLimits.admit(pending.request, on: pending.route, handle)
         else { return }
         onAuthorized(pending, handle)

@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 
 /// The settings, time, member list and run state that every component of the event loop reads.
@@ -26,16 +27,15 @@ final class NodeEnvironment {
     /// Setting this ends the loop after the current turn.
     var failure: String?
 
-    init(
-        configuration: NodeConfiguration, roster: Roster, now: Instant, wall: WallTime,
-        report: @escaping @Sendable (NodeNews) -> Void
-    ) {
+    init(configuration: NodeConfiguration, roster: Roster, report: @escaping @Sendable (NodeNews) -> Void) {
         self.configuration = configuration
         memoryBudget = configuration.memory
         self.roster = roster
         self.report = report
-        (self.now, startedAt) = (now, now)
-        (self.wall, logTime) = (wall, wall)
+        startedAt = Clock.now()
+        now = startedAt
+        wall = Clock.wallTime()
+        logTime = wall
     }
 
     var isStopping: Bool { runState != .running }

@@ -238,10 +238,8 @@ private func run(
     ) { $0.run() }
     let addresses = try findAddresses(of: roster.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
-    let environment = NodeEnvironment(
-        configuration: configuration, roster: roster, now: Clock.now(), wall: Clock.wallTime(), report: report
-    )
-    let processID = UInt64(clamping: Clock.wallMicroseconds())
+    let environment = NodeEnvironment(configuration: configuration, roster: roster, report: report)
+    let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), folder.identity?.salt ?? 0)
     let process = ProcessResources(
         gate: gate,
         http: HTTPTransport(environment: environment, server: listening.server, inbound: listening.inbound),
@@ -251,8 +249,7 @@ private func run(
         checkpointQueue: checkpoints, longReadQueue: longReads, passwordQueue: passwords,
         backupQueue: backups, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
         machineToken: makeMachineToken(configuration, report), persistedLevel: folder.level,
-        backupWriter: BackupOwner.writer(of: folder.path, salt: folder.identity?.salt ?? 0),
-        processID: processID)
+        backupWriter: BackupOwner.writer(of: folder.path, salt: salt), processID: processID)
     let core = ReplicaCore(
         environment: environment, replica: consume replica, eligibility: entitlement, seed: seed)
     let loop = NodeLoop(core: core, process: process, poller: listening.poller, signals: listening.signals)

@@ -160,7 +160,7 @@ final class RequestRouter: EnvironmentAccess {
             required != caller.needs
         {
             let pending = Asking(request: request, plan: plan, route: route)
-            guard authenticator.authorize(caller.who, required, pending, on: handle, isUpToDate: false) else {
+            guard authenticator.authorize(caller.who, required, pending, on: handle, isFresh: false) else {
                 return
             }
         }

@@ -232,9 +232,10 @@ final class ResourceLimitEnforcer: LoopComponent {
             report(.warning(message ?? "there is memory again: writes are taken"))
         } else if usage.used >= usage.budget.warning, now >= usage.warnsAt {
             usage.warnsAt = now + .seconds(60)
+            let used = usage.used
             report(
                 .warning(
-                    "memory runs out: \(mebibytes(usage.used)) of \(mebibytes(usage.budget.limit)) are in use; "
+                    "memory runs out: \(mebibytes(used)) of \(mebibytes(usage.budget.limit)) are in use; "
                         + "from \(mebibytes(usage.budget.full)) on writes that need room are refused"))
         }
     }

@@ -1,0 +1,46 @@
+import API
+import HTTP
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+@Suite struct AuditRecorderTests {
+    private let harness: ComponentHarness
+    private let trail = AuditTrail(process: 1, isWritten: false)
+    private let auditor: AuditRecorder
+
+    init() throws {
+        harness = try ComponentHarness()
+        auditor = AuditRecorder(
+            environment: harness.environment, inFlight: harness.services.inFlight, streams: Streams(),
+            auditTrail: trail, gate: harness.gate, auditFile: nil)
+        auditor.register(with: harness.scheduler)
+    }
+
+    private var records: [AuditRecord] { trail.newest(AuditQuery(), most: 10) }
+
+    private func respond(_ method: HTTP.Method, with response: Response) throws {
+        let (_, handle) = try harness.request(method, "/kv/a", body: method == .put ? "v" : "")
+        auditor.recordResponse(to: try #require(harness.services.inFlight.end(handle)), response)
+    }
+
+    @Test func `changes and rejections are recorded, and successful reads are not`() throws {
+        try respond(.get, with: Response(status: 200))
+        #expect(records.isEmpty)
+        try respond(.put, with: Response(status: 201))
+        try respond(
+            .get,
+            with: harness.services.responder.api.problem(
+                .permissionDenied, context: harness.core.responseContext()))
+        #expect(Set(records.map(\.status)) == [201, 403])
+        #expect(records.allSatisfy { $0.address == "127.0.0.1" })
+    }
+
+    @Test func `a write whose client disconnects is recorded once`() throws {
+        let (_, handle) = try harness.request(.put, "/kv/a", body: "v")
+        harness.scheduler.requestClosed(handle)
+        harness.scheduler.requestClosed(handle)
+        #expect(records.count == 1)
+    }
+}

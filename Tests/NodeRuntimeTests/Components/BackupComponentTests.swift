@@ -1,0 +1,85 @@
+import API
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+@Suite struct BackupCoordinatorTests {
+    private let harness: ComponentHarness
+    private let queue: Mailbox<BackupCommand>
+
+    init() throws {
+        harness = try ComponentHarness {
+            $0.keptBackups = try KeptBackups(
+                to: $0.dataDirectory + "-backups", every: .seconds(3_600), count: 3, variables: { _ in nil })
+        }
+        queue = try Mailbox(capacity: 4)
+    }
+
+    private func start(reasonNotCurrent: String? = nil) throws -> BackupCoordinator {
+        let backups = BackupCoordinator(
+            environment: harness.environment, core: harness.core, mailbox: try Mailbox(capacity: 4),
+            diskQueue: try Mailbox(capacity: 4),
+            backupQueue: queue, writer: 7, reasonNotCurrent: { reasonNotCurrent })
+        backups.register(with: harness.scheduler)
+        return backups
+    }
+
+    private func run(after duration: Instant.Span) {
+        harness.advance(by: duration)
+        harness.scheduler.run(.timers)
+    }
+
+    @Test func `a due backup waits for a checkpoint, and fails if none is written`() throws {
+        let backups = try start()
+        #expect(harness.scheduler.nextDeadline <= harness.environment.startedAt + .seconds(10))
+        run(after: .seconds(10))
+        #expect(backups.schedule?.wanted == harness.core.node.replica.keyspace.appliedIndex)
+        #expect(queue.takeAll().isEmpty && backups.schedule?.failure == nil)
+        run(after: .seconds(61))
+        #expect(backups.schedule?.failure != nil && harness.takeWarnings().count == 1)
+    }
+
+    @Test func `a node that is not current takes no backup, and warns once after a grace period`() throws {
+        let backups = try start(reasonNotCurrent: "partitioned")
+        run(after: .seconds(10))
+        #expect(harness.takeWarnings().isEmpty)
+        run(after: .seconds(5))
+        run(after: .seconds(5))
+        #expect(harness.takeWarnings().map { $0.hasSuffix("partitioned") } == [true])
+        #expect(queue.takeAll().isEmpty && backups.schedule?.wanted == nil)
+    }
+}
+
+@Suite struct BackupDownloadsTests {
+    @Test func `downloads are limited, and a disconnect frees one`() throws {
+        let harness = try ComponentHarness()
+        let queue = try Mailbox<BackupCommand>(capacity: 64)
+        let downloads = BackupDownloads(
+            environment: harness.environment, core: harness.core, transport: harness.transport,
+            backupQueue: queue,
+            responder: harness.services.responder, longPolls: harness.makeLongPolls())
+        downloads.register(with: harness.scheduler)
+        func list() throws -> RequestHandle {
+            let (request, handle) = try harness.request(.get, "/health")
+            guard case .local(let plan) = request.plan else { throw UnexpectedPlan() }
+            downloads.serve(.list, plan, on: handle)
+            return handle
+        }
+        let handles = try (0..<Download.limit).map { _ in try list() }
+        #expect(queue.takeAll().count == Download.limit)
+        #expect(harness.status(of: try list()) == 503)
+
+        harness.scheduler.requestClosed(handles[0])
+        let accepted = try list()
+        downloads.handleReport(BackupReport(handle: accepted, content: .listed([]))) { _ in
+            Issue.record("no damage expected")
+        }
+        #expect(harness.status(of: accepted) == 200)
+    }
+}

@@ -1,0 +1,214 @@
+import API
+import Consensus
+import HTTP
+import HTTPServer
+import NodeCore
+import PeerTransport
+import Platform
+import Primitives
+import Replication
+import Store
+import Testing
+import WAL
+
+@testable import NodeRuntime
+
+/// Records what would be sent to clients. Each request has a connection of its own.
+final class FakeTransport: ClientTransport, ConnectionAccounting {
+    private(set) var responses: [RequestHandle: Response] = [:]
+    private(set) var accounts: [HTTPServer.Account] = []
+    private var waiting: Set<RequestHandle> = []
+    private var streaming: Set<RequestHandle> = []
+    private var assignments: [ConnectionID: Int] = [:]
+    private var count: UInt32 = 0
+
+    func open() -> RequestHandle {
+        count += 1
+        waiting.insert(handle(count))
+        return handle(count)
+    }
+
+    func text(of handle: RequestHandle) -> String {
+        String(decoding: responses[handle]?.body ?? [], as: UTF8.self)
+    }
+
+    func respond(to handle: RequestHandle, _ response: Response) {
+        if waiting.remove(handle) != nil { responses[handle] = response }
+    }
+
+    func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
+        guard isWaiting(handle) else { return false }
+        responses[handle] = head
+        return streaming.insert(handle).inserted
+    }
+
+    func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool {
+        if isStreaming(handle) { responses[handle]?.body += bytes }
+        return isStreaming(handle)
+    }
+
+    func endStream(_ handle: RequestHandle, _ last: [UInt8]) { if write(handle, last) { close(handle) } }
+    func close(_ handle: RequestHandle) { waiting.remove(handle) }
+    func isWaiting(_ handle: RequestHandle) -> Bool { waiting.contains(handle) }
+    func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
+    func visitor(of handle: RequestHandle) -> Visitor { Visitor(address: "127.0.0.1") }
+
+    let bufferedOutput = 0
+    func outputCount(of handle: RequestHandle) -> Int { 0 }
+    func reportDrain(of handle: RequestHandle) {}
+    func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {}
+    func dropReaders(stalledFor duration: Instant.Span) {}
+    func watch(_ handle: RequestHandle, _ isWatched: Bool) {}
+    func beginLongPoll(on handle: RequestHandle) {}
+    func expectLife(of handle: RequestHandle, within timeout: Instant.Span) {}
+    func silence(of handle: RequestHandle) -> Instant.Span { .zero }
+
+    func connection(of handle: RequestHandle) -> ConnectionID? {
+        ConnectionID(slot: handle.slot, generation: 1)
+    }
+    func isBusy(_ connection: ConnectionID) -> Bool { isWaiting(handle(connection.slot)) }
+    func account(_ number: Int) -> HTTPServer.Account { HTTPServer.Account() }
+    func account(of connection: ConnectionID) -> Int { assignments[connection] ?? 0 }
+    func assign(_ connection: ConnectionID, to account: Int) { assignments[connection] = account }
+}
+
+/// Records what would be sent to peers.
+final class FakePeerChannel: PeerChannel {
+    private(set) var requests: [(peer: NodeID, batch: UInt64, url: String)] = []
+
+    func post(_ command: PeerCommand) -> Bool {
+        if case .send(let peer, let batch, let url, _) = command { requests.append((peer, batch, url)) }
+        return true
+    }
+}
+
+/// Creates the data directory of a new member.
+func createReplica(_ configuration: NodeConfiguration, _ roster: Roster) throws -> Restored<PosixDisk> {
+    let settings = RestoreSettings(
+        dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: roster.cluster,
+        voters: roster.members.map(\.id), options: Raft.Options(id: roster.own))
+    return try restore(settings, disk: PosixDisk(), seed: 1, now: Clock.now())
+}
+
+/// The base that one component under test runs on: a replica whose disk is instantaneous, the shared
+/// services, fake transports, and a clock that moves only when the test moves it.
+final class ComponentHarness {
+    let directory: Folder
+    let environment: NodeEnvironment
+    let core: ReplicaCore
+    let gate: Gate
+    let datagrams: Datagrams
+    let services: RequestServices
+    let transport = FakeTransport()
+    let peers = FakePeerChannel()
+    let scheduler = TurnScheduler()
+    private let events: Mailbox<NodeNews>
+    /// What the replica has reported to its clients.
+    private(set) var effects: [ReplicaEffect] = []
+
+    /// With one member, the node is the leader when this returns. With more, it has no leader.
+    init(members: Int = 1, configure: (inout NodeConfiguration) throws -> Void = { _ in }) throws {
+        directory = try Folder()
+        var configuration = NodeConfiguration(
+            name: "n1", listen: "127.0.0.1:0", dataDirectory: directory.path + "/data",
+            members: (1...members).map { ("n\($0)", "http://127.0.0.1:\(21_900 + $0)") })
+        configuration.memoryLimit = 1 << 30
+        try configure(&configuration)
+        let events = try Mailbox<NodeNews>(capacity: 256)
+        self.events = events
+        let roster = try Roster(configuration)
+        var restored = try createReplica(configuration, roster)
+        environment = NodeEnvironment(configuration: configuration, roster: roster) { _ = events.post($0) }
+        let eligibility = Entitlement(
+            own: roster.own, peers: roster.peers.map(\.id), standing: restored.standing,
+            newDisk: restored.newDisk, at: environment.now)
+        core = ReplicaCore(
+            environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
+        gate = Gate(configuration, try PeerKeyring(name: "n1", keys: []))
+        datagrams = Datagrams(
+            socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1)
+        services = RequestServices(
+            core: core, transport: transport, accounting: transport, gate: gate, datagrams: datagrams,
+            auditFile: nil, processID: 1)
+        guard members == 1 else { return }
+        advance(by: .seconds(2))
+        core.step(.timeout)
+        settle()
+        try #require(core.node.replica.raft.role == .leader)
+        services.submitter.submitInternal(.agree(.newest))
+        settle()
+    }
+
+    func advance(by duration: Instant.Span) { environment.now = environment.now + duration }
+
+    /// Ends the replica's turns until it has nothing left to persist.
+    func settle() {
+        var batch: [NodeEffect] = []
+        repeat {
+            batch = []
+            core.node.endTurn(at: environment.now, wall: environment.wall, into: &batch)
+            for effect in batch {
+                if case .client(let effect) = effect { effects.append(effect) }
+                guard case .log(.persist(let persist)) = effect else { continue }
+                core.step(.log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend)))
+            }
+        } while !batch.isEmpty
+    }
+
+    func commit(_ operation: Store.Operation, as user: String = "") {
+        var write = Write(
+            token: 0, requestID: core.nextRequestID(), operation: operation,
+            deadline: environment.now + .seconds(5), trace: nil, once: nil)
+        write.principal = user
+        core.step(.write(write))
+        settle()
+    }
+
+    /// Plans a request and opens a handle for it, as the request router does.
+    func request(
+        _ method: HTTP.Method, _ target: String, fields: [(name: String, value: String)] = [],
+        body: String = ""
+    ) throws -> (Asking, RequestHandle) {
+        let request = Request(
+            method: method, target: target, fields: [("Host", "n1")] + fields, body: Array(body.utf8))
+        let (plan, route) = services.responder.api.planAndRoute(for: request, defersBody: false)
+        let handle = transport.open()
+        services.inFlight.begin(
+            RequestUnderWay(
+                asked: .of(request, plan, on: route), visitor: transport.visitor(of: handle),
+                began: environment.now), on: handle)
+        return (Asking(request: request, plan: plan, route: try #require(route)), handle)
+    }
+
+    func status(of handle: RequestHandle) -> Int? { transport.responses[handle]?.status }
+
+    /// The warnings since the last call.
+    func takeWarnings() -> [String] {
+        var batch: [NodeNews] = []
+        events.drain(into: &batch)
+        return batch.compactMap { if case .warning(let text) = $0 { text } else { nil } }
+    }
+
+    func makeLongPolls() -> LongPollManager {
+        let notifier = InboxNotifier(
+            environment: environment, streams: services.streams, waiters: services.waiters,
+            inboxes: services.inboxes, outbox: services.outbox)
+        return LongPollManager(
+            environment: environment, core: core, transport: transport, waiters: services.waiters,
+            outbox: services.outbox,
+            datagrams: datagrams, tracer: services.tracer, responder: services.responder,
+            submitter: services.submitter,
+            rateLimits: services.rateLimits, notifier: notifier)
+    }
+}
+
+/// Thrown when a request has another plan than the test expects.
+struct UnexpectedPlan: Error {}
+
+extension Mailbox {
+    func takeAll() -> [Element] {
+        var batch: [Element] = []
+        drain(into: &batch)
+        return batch
+    }
+}

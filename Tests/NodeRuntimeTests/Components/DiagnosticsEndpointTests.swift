@@ -1,0 +1,66 @@
+import API
+import Diagnostics
+import HTTP
+import NodeCore
+import PeerTransport
+import Primitives
+import Replication
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+@Suite struct DiagnosticsEndpointTests {
+    private func makeEndpoint(_ harness: ComponentHarness, stats: [any Judged] = []) -> DiagnosticsEndpoint {
+        let (environment, core, services) = (harness.environment, harness.core, harness.services)
+        let sources = DiagnosticsCollector.Sources(
+            process: { stats }, replica: { [] }, watchers: { (0, 0) }, rejectedConnections: { 0 },
+            peerVersion: { _ in nil })
+        let collector = DiagnosticsCollector(
+            environment: environment, core: core, doctor: services.doctor, trail: services.trail,
+            datagrams: harness.datagrams,
+            faultControl: nil, lagTracker: services.lagTracker, sources: sources)
+        let breakdown = MemoryBreakdown(
+            counted: core.node.replica.memoryUsage, used: 0,
+            caches: core.node.replica.keyspace.coordination.budget, entryCache: 0, inboxes: 0, responses: 0)
+        let endpoint = DiagnosticsEndpoint(
+            environment: environment, core: core, transport: harness.transport, gate: harness.gate,
+            peerChannel: harness.peers,
+            faultControl: nil,
+            responder: services.responder, permissions: services.permissions,
+            validator: PeerValidator(environment: environment, core: core, responder: services.responder),
+            collector: collector, memoryBreakdown: { breakdown })
+        endpoint.register(with: harness.scheduler)
+        return endpoint
+    }
+
+    @Test func `the findings of a source reach the client`() throws {
+        let harness = try ComponentHarness()
+        let endpoint = makeEndpoint(harness, stats: [ClockFigures(correction: .seconds(3_600))])
+        let (_, handle) = try harness.request(.get, "/doctor")
+        endpoint.serve(RequestTraits(), on: handle)
+        #expect(harness.transport.text(of: handle).contains("clock_wrong"))
+    }
+
+    @Test func `concurrent clients share one query, which ends at its deadline`() throws {
+        let harness = try ComponentHarness(members: 3)
+        let endpoint = makeEndpoint(harness)
+        let handles = try (0..<3).map { _ in try harness.request(.get, "/doctor").1 }
+        for handle in handles { endpoint.serve(RequestTraits(), on: handle) }
+        try #require(harness.peers.requests.count == 2)
+        harness.scheduler.requestClosed(handles[2])
+
+        let query = harness.peers.requests[0]
+        #expect(
+            endpoint.handleReport(
+                .failed(peer: query.peer, batch: query.batch, reason: "refused", reached: false)))
+        #expect(
+            !endpoint.handleReport(.failed(peer: query.peer, batch: 1, reason: "refused", reached: false)))
+        #expect(harness.transport.responses.isEmpty)
+
+        harness.environment.now = harness.scheduler.nextDeadline
+        harness.scheduler.run(.wake)
+        #expect(handles.map { harness.transport.text(of: $0).contains("node_down") } == [true, true, false])
+        #expect(harness.scheduler.nextDeadline == .never)
+    }
+}

@@ -1,0 +1,86 @@
+import API
+import HTTP
+import Primitives
+import Replication
+import Store
+import Testing
+import Wire
+
+@testable import NodeRuntime
+
+@Suite struct MessagingTests {
+    private let harness: ComponentHarness
+    private let receiver: MessageReceiver
+    private let reader: InboxReader
+    private let sender: MessageSender
+
+    init() throws {
+        harness = try ComponentHarness()
+        let (environment, core, services, datagrams) = (
+            harness.environment, harness.core, harness.services, harness.datagrams
+        )
+        let directory = ParticipantDirectory(environment: environment, core: core)
+        let recorder = GlobalSnapshotRecorder(
+            environment: environment, core: core, waiters: services.waiters, inboxes: services.inboxes,
+            datagrams: datagrams, clocks: services.clocks, directory: directory)
+        receiver = MessageReceiver(
+            environment: environment, core: core, waiters: services.waiters, inboxes: services.inboxes,
+            outbox: services.outbox, datagrams: datagrams,
+            tracer: services.tracer, clocks: services.clocks, directory: directory, snapshotRecorder: recorder
+        )
+        reader = InboxReader(
+            environment: environment, core: core, inboxes: services.inboxes, datagrams: datagrams,
+            clocks: services.clocks, submitter: services.submitter,
+            directory: directory, snapshotRecorder: recorder, receiver: receiver)
+        let peerSender = PeerSender(
+            environment: environment, core: core, transport: harness.transport, metrics: services.metrics,
+            peerChannel: harness.peers,
+            lagTracker: services.lagTracker, clocks: services.clocks, explainer: services.explainer,
+            injector: nil)
+        sender = MessageSender(
+            environment: environment, core: core, waiters: services.waiters, inboxes: services.inboxes,
+            outbox: services.outbox, datagrams: datagrams,
+            tracer: services.tracer, clocks: services.clocks, responder: services.responder,
+            permissions: services.permissions, peerSender: peerSender,
+            longPolls: harness.makeLongPolls(), directory: directory)
+    }
+
+    @discardableResult
+    private func send(_ body: String, to name: String, fields: [(name: String, value: String)] = []) throws
+        -> RequestHandle
+    {
+        let (request, handle) = try harness.request(
+            .post, "/messages/\(name)?delivery=reliable", fields: fields, body: body)
+        guard case .message(let plan) = request.plan else { throw UnexpectedPlan() }
+        sender.send(plan, on: handle, isCurrent: true)
+        return handle
+    }
+
+    @Test func `a message stays in the inbox until it is acknowledged`() throws {
+        try send("hello", to: "n1")
+        let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).note
+        #expect(message.body == Array("hello".utf8) && reader.depth(of: "n1") == 1)
+        #expect(harness.services.outbox.record(message.id)?.isFinal == false)
+        #expect(reader.acknowledge(message.id.description, of: "n1", andAllBefore: false) == 1)
+        #expect(reader.depth(of: "n1") == 0 && harness.services.outbox.record(message.id)?.isFinal == true)
+    }
+
+    @Test func `a retry with the same idempotency key sends nothing`() throws {
+        let key = [(name: "Idempotency-Key", value: "k1")]
+        try send("hello", to: "n1", fields: key)
+        #expect(harness.status(of: try send("hello", to: "n1", fields: key)).map { $0 < 300 } == true)
+        let conflict = try send("other", to: "n1", fields: key)
+        #expect(harness.transport.responses[conflict]?.problem == .idempotencyKeyReused)
+        #expect(reader.depth(of: "n1") == 1)
+    }
+
+    @Test func `only messages for local inboxes are stored`() {
+        for recipient in ["", "nobody"] {
+            receiver.deliver(
+                Note(
+                    sender: "n2", recipient: recipient, channel: "c", id: harness.core.nextRequestID(),
+                    body: [1]))
+        }
+        #expect(reader.depth(of: "n1") == 1 && reader.depth(of: "nobody") == 0)
+    }
+}

@@ -1,0 +1,122 @@
+import HTTP
+import HTTPServer
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Testing
+import WAL
+
+@testable import NodeRuntime
+
+/// A single node with a real server and log, whose turns the test runs on its own thread.
+private final class RunningNode {
+    let loop: NodeLoop
+    let address: String
+    private let diskQueue: Mailbox<LogCommand>
+    private let mailbox: Mailbox<NodeInput>
+    private var diskThread: OwnedThread?
+
+    init(in directory: Folder) throws {
+        var configuration = NodeConfiguration(
+            name: "n1", listen: "127.0.0.1:0", dataDirectory: directory.path + "/data",
+            members: [("n1", "http://127.0.0.1:21901")])
+        configuration.enablesFaults = true
+        let gate = Gate(configuration, try PeerKeyring(name: "n1", keys: []))
+        var server = try makeServer(configuration, HTTP.Limits(), gate, nil) { _ in }
+        address = "\(server.boundAddress)"
+        let poller = try Poller()
+        try server.register(with: poller)
+        mailbox = try Mailbox(capacity: 1_024)
+        try poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+        diskQueue = try Mailbox(capacity: 1_024)
+
+        let roster = try Roster(configuration)
+        var restored = try createReplica(configuration, roster)
+        let environment = NodeEnvironment(configuration: configuration, roster: roster) { _ in }
+        let eligibility = Entitlement(
+            own: roster.own, peers: [], standing: restored.standing, newDisk: restored.newDisk,
+            at: Clock.now())
+        let core = ReplicaCore(
+            environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
+        let process = ProcessResources(
+            gate: gate, http: HTTPTransport(environment: environment, server: server, inbound: []),
+            datagrams: Datagrams(
+                socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1),
+            peerChannel: FakePeerChannel(), resolver: try AddressFinder(for: [], report: { _, _, _ in true }),
+            faultControl: FaultControl(),
+            mailbox: mailbox, diskQueue: diskQueue, checkpointQueue: try Mailbox(capacity: 64),
+            longReadQueue: try Mailbox(capacity: 4),
+            passwordQueue: try Mailbox(capacity: 4), backupQueue: try Mailbox(capacity: 4), auditFile: nil,
+            serverSecrets: nil,
+            secretFiles: nil, machineToken: nil, persistedLevel: restored.folder.level, backupWriter: 0,
+            processID: 1)
+        loop = NodeLoop(core: core, process: process, poller: poller, signals: try SignalSource([]))
+        diskThread = try startThread(
+            named: "disk", owning: DiskLoop(log: restored.log, inbox: diskQueue, reports: mailbox)
+        ) { $0.run() }
+        try loop.prepare()
+    }
+
+    deinit {
+        diskQueue.deliver(.stop)
+        diskThread.take()?.join()
+    }
+
+    /// Sends `request`, and runs turns until the bytes received contain `marker`.
+    func exchange(_ request: String, on socket: borrowing Descriptor, until marker: String) throws -> String {
+        _ = Array(request.utf8).withUnsafeBytes { socket.send($0) }
+        let deadline = Clock.now() + .seconds(30)
+        var buffer = [UInt8](repeating: 0, count: 64 << 10)
+        var received = ""
+        while !received.contains(marker) {
+            try #require(Clock.now() < deadline, "received only: \(received)")
+            // An idle loop would wait without a deadline, and the test would hang instead of failing.
+            mailbox.bell.ring()
+            loop.turn()
+            let transfer = buffer.withUnsafeMutableBytes { socket.receive(into: $0) }
+            if case .moved(let count) = transfer {
+                received += String(decoding: buffer[..<count], as: UTF8.self)
+            }
+        }
+        return received
+    }
+}
+
+@Suite struct NodeLoopTests {
+    private static let put = "PUT /kv/greeting HTTP/1.1\r\nHost: n1\r\nContent-Length: 5\r\n\r\nhello"
+    private static let get = "GET /kv/greeting HTTP/1.1\r\nHost: n1\r\n\r\n"
+
+    @Test func `a pipelined get sees the put before it`() throws {
+        let directory = try Folder()
+        let node = try RunningNode(in: directory)
+        let client = try Descriptor.connected(to: node.address)
+        let received = try node.exchange(Self.put + Self.get, on: client, until: "hello")
+        #expect(received.hasPrefix("HTTP/1.1 201") && received.contains("HTTP/1.1 200"))
+        withExtendedLifetime(directory) {}
+    }
+
+    @Test func `the loop and its components are released, even with open streams`() throws {
+        let directory = try Folder()
+        weak var environment: NodeEnvironment?
+        var clients: [Int32] = []
+        defer { for client in clients { _ = Descriptor(owning: client) } }
+        do {
+            let node = try RunningNode(in: directory)
+            environment = node.loop.environment
+            for target in [
+                "/inbox/n1/stream", "/audit?wait=1m", "/locks/a/watch", "/transitions", "/watch?key=a",
+            ] {
+                let client = try Descriptor.connected(to: node.address)
+                let request = "GET \(target) HTTP/1.1\r\nHost: n1\r\nAccept: text/event-stream\r\n\r\n"
+                let head = try node.exchange(request, on: client, until: "\r\n\r\n")
+                #expect(head.hasPrefix("HTTP/1.1 200"), "\(target)")
+                clients.append(client.release())
+            }
+            #expect(node.loop.components.services.streams.count == 4)
+        }
+        // Every component retains the environment, so it outlives any leaked one.
+        #expect(environment == nil)
+        withExtendedLifetime(directory) {}
+    }
+}

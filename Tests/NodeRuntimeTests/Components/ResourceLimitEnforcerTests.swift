@@ -1,0 +1,72 @@
+import API
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+@Suite struct ResourceLimitEnforcerTests {
+    private final class Probe {
+        var usedMemory = 10 << 20
+        var published: Shortage?
+    }
+
+    private let harness: ComponentHarness
+    private let probe = Probe()
+    private let resources: ResourceLimitEnforcer
+
+    init() throws {
+        harness = try ComponentHarness()
+        let (environment, services) = (harness.environment, harness.services)
+        resources = ResourceLimitEnforcer(
+            environment: environment, core: harness.core, transport: harness.transport,
+            doctor: services.doctor, inboxes: services.inboxes,
+            checkpointQueue: try Mailbox(capacity: 4), buffers: services.buffers,
+            submitter: services.submitter,
+            diskSpace: DiskSpaceMonitor(
+                environment: environment, core: harness.core, metrics: services.metrics),
+            publish: { [probe] shortage, _ in probe.published = shortage },
+            measureMemory: { [probe] in probe.usedMemory })
+        resources.register(with: harness.scheduler)
+    }
+
+    private func check() {
+        harness.advance(by: RoomWatch.pause)
+        harness.scheduler.run(.wake)
+    }
+
+    /// Whether a put is accepted.
+    private func put() -> Bool {
+        let revision = harness.core.node.replica.keyspace.revision
+        harness.commit(.put(key: [1], value: [2], guard: nil, returnPrevious: false))
+        return harness.core.node.replica.keyspace.revision > revision
+    }
+
+    @Test func `writes stop while memory is full, and the peers are informed`() {
+        check()
+        #expect(put() && resources.shortage == nil)
+
+        probe.usedMemory = 1 << 30
+        check()
+        #expect(!put())
+        #expect(resources.rejectionReason.code == .memoryFull && probe.published?.kind == .memory)
+        #expect(harness.takeWarnings().count == 1)
+
+        probe.usedMemory = 10 << 20
+        check()
+        #expect(put() && probe.published == nil)
+    }
+
+    @Test func `a peer's shortage counts until its report expires`() {
+        let shortage = Shortage(kind: .memory, node: "n2", present: 99 << 20, bound: 100 << 20)
+        resources.recordPeerStatus(Array(shortage.query.utf8), from: NodeID(2))
+        check()
+        #expect(resources.shortage?.node == "n2" && !put())
+        harness.advance(by: RoomWatch.memory)
+        check()
+        #expect(resources.shortage == nil && put())
+    }
+}

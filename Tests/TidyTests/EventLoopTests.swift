@@ -1,0 +1,47 @@
+import Testing
+
+/// Keeps the event loop from growing back into one class that holds everything.
+@Suite struct EventLoopTests {
+    private static let files = Repository.sources.filter { $0.isSwift && $0.path.contains("/NodeRuntime/") }
+
+    /// The stored properties that a top-level class declares, one per line.
+    private static func storedProperties(ofClassAt index: Int, in lines: [Substring]) -> [Substring] {
+        lines[index...].prefix { $0 != "}" }.filter { line in
+            let modifiers: [Substring] = [
+                "private", "private(set)", "fileprivate", "unowned", "weak", "lazy",
+            ]
+            let keyword = line.split(separator: " ").first { !modifiers.contains($0) }
+            let isComputed = line.contains(" {") && !line.contains(" = ")
+            return line.prefix { $0 == " " }.count == 4 && (keyword == "let" || keyword == "var")
+                && !isComputed
+        }
+    }
+
+    @Test func `NodeLoop is in at most 6 files`() {
+        let parts = Self.files.filter { file in
+            file.lines.contains {
+                $0.hasPrefix("final class NodeLoop:")
+                    || $0.split(separator: " ").starts(with: ["extension", "NodeLoop"])
+                    || $0.hasPrefix("extension NodeLoop:")
+            }
+        }
+        #expect((1...6).contains(parts.count))
+    }
+
+    @Test func `NodeLoop has at most 25 stored properties, and a component at most 30`() {
+        var counts: [String: Int] = [:]
+        for file in Self.files {
+            let lines = Array(file.lines)
+            for (index, line) in lines.enumerated()
+            where line.hasPrefix("final class ")
+                && (line.contains(": EnvironmentAccess") || line.contains(": LoopComponent"))
+            {
+                let name = line.dropFirst("final class ".count).prefix { $0 != ":" }
+                counts[String(name)] = Self.storedProperties(ofClassAt: index, in: lines).count
+            }
+        }
+        #expect((1...25).contains(counts["NodeLoop", default: 0]) && counts["HostedReplica", default: 0] > 0)
+        expectNone(
+            counts.filter { $0.value > 30 }.map { "\($0.key) has \($0.value) stored properties" }.sorted())
+    }
+}
