@@ -134,7 +134,8 @@ public struct ClockAgreement: Sendable, Equatable {
     /// `offsets` are those of the peers that are known. Nil if no majority is known, or agrees within ten
     /// seconds.
     public init?(of offsets: [OffsetInterval], clocks: Int) {
-        let majority = isPlanted(.oneClockIsAMajority) ? 1 : clocks / 2 + 1
+        var majority = clocks / 2 + 1
+        if isPlanted(.oneClockIsAMajority) { majority = 1 }
         guard offsets.count + 1 >= majority else { return nil }
         var margin: Int64 = 0
         while margin < 16_000_000 {

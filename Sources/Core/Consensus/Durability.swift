@@ -67,12 +67,12 @@ struct Durability: Sendable {
 
     /// The log was cut before `index`.
     mutating func truncate(from index: LogIndex) {
-        for place in underway.indices
-        where underway[place].lastIndex >= index && !isPlanted(.oldSyncCountsForNew) {
-            underway[place].lastIndex = index.previous
-        }
         self.index = min(self.index, index.previous)
         while let last = entries.last, last.index >= index { entries.removeLast() }
+        if isPlanted(.oldSyncCountsForNew) { return }
+        for place in underway.indices where underway[place].lastIndex >= index {
+            underway[place].lastIndex = index.previous
+        }
     }
 
     /// The log starts anew after a durable snapshot.

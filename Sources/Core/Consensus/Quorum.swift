@@ -18,14 +18,16 @@ public struct Quorum: Sendable, Equatable {
 
     /// How many of `count` voters are more than half.
     public static func majority(of count: Int) -> Int {
-        if isPlanted(.smallQuorum) || (isPlanted(.smallEvenQuorum) && count % 2 == 0) { return count / 2 }
+        if isPlanted(.smallQuorum) { return count / 2 }
+        if isPlanted(.smallEvenQuorum), count % 2 == 0 { return count / 2 }
         return count / 2 + 1
     }
 
     /// Whether those for which `agrees` holds decide. No voters never decide.
     public func isReached(by agrees: (NodeID) -> Bool) -> Bool {
         guard !voters.isEmpty, Self.reached(voters, agrees) else { return false }
-        return outgoing.isEmpty || isPlanted(.newVotersDecideAlone) || Self.reached(outgoing, agrees)
+        if isPlanted(.newVotersDecideAlone) { return true }
+        return outgoing.isEmpty || Self.reached(outgoing, agrees)
     }
 
     private static func reached(_ nodes: [NodeID], _ agrees: (NodeID) -> Bool) -> Bool {
@@ -41,9 +43,8 @@ public struct Quorum: Sendable, Equatable {
     /// commitIndex = N."
     public func greatest<Value: Comparable>(_ value: (NodeID) -> Value) -> Value? {
         guard let incoming = Self.greatest(voters, value) else { return nil }
-        guard !isPlanted(.newVotersDecideAlone), let outgoing = Self.greatest(outgoing, value) else {
-            return incoming
-        }
+        if isPlanted(.newVotersDecideAlone) { return incoming }
+        guard let outgoing = Self.greatest(outgoing, value) else { return incoming }
         return min(incoming, outgoing)
     }
 

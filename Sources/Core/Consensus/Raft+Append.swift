@@ -32,7 +32,7 @@ extension Raft {
         log.truncate(from: index)
         sizes.truncate(from: index)
         durability.truncate(from: index)
-        guard !isPlanted(.keepsRemovedMembers) else { return }
+        if isPlanted(.keepsRemovedMembers) { return }
         // Thesis 4.1: "a server […] must be prepared to fall back to the previous configuration in its log".
         while let last = configurations.last, last.index >= index { configurations.removeLast() }
     }
@@ -54,7 +54,9 @@ extension Raft {
     private func refusal(of proposals: [Proposal]) -> ProposalRefusal? {
         guard let leadership else { return .notLeader }
         // Thesis 3.10: "The prior leader stops accepting new client requests."
-        guard leadership.transfer == nil || isPlanted(.proposesDuringTransfer) else { return .transferring }
+        var isTransferring = leadership.transfer != nil
+        if isPlanted(.proposesDuringTransfer) { isTransferring = false }
+        if isTransferring { return .transferring }
         let waiting = Int(log.lastIndex - commit)
         if waiting > 0 {
             let bytes = proposals.reduce(sizes.bytes(after: commit)) { $0 + $1.payload.count }
@@ -67,10 +69,12 @@ extension Raft {
             changes += 1
             // Thesis 4.1, with the correction of 2015 (raft-dev, "bug in single-server membership changes"):
             // no change before the one before, and an entry of this term, are committed.
-            let isFirst = changes == 1 && configurationIndex <= commit
-            let isAgain = isPlanted(.changesMembersInParallel) || isPlanted(.leavesJointAgain)
-            guard isFirst || isAgain, commit >= leadership.termStart || isPlanted(.changesMembersEarly),
-                let next = try? Configuration(decoding: proposal.payload),
+            var isFirst = changes == 1 && configurationIndex <= commit
+            if isPlanted(.changesMembersInParallel) { isFirst = true }
+            if isPlanted(.leavesJointAgain) { isFirst = true }
+            var hasCommittedInTerm = commit >= leadership.termStart
+            if isPlanted(.changesMembersEarly) { hasCommittedInTerm = true }
+            guard isFirst, hasCommittedInTerm, let next = try? Configuration(decoding: proposal.payload),
                 configuration.mayBeFollowed(by: next)
             else { return .configuration }
         }
@@ -89,8 +93,9 @@ extension Raft {
         }
         // Thesis, figure 3.1: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
         // prevLogTerm".
-        let skipsTerm = isPlanted(.skipsPreviousTerm) && append.previous.index <= log.lastIndex
-        guard log.contains(append.previous) || skipsTerm else {
+        var hasPrevious = log.contains(append.previous)
+        if isPlanted(.skipsPreviousTerm), append.previous.index <= log.lastIndex { hasPrevious = true }
+        guard hasPrevious else {
             if isPlanted(.commitsBeyondMatch) { commit = max(commit, min(append.commit, log.lastIndex)) }
             let hint = log.lastPosition(notAfter: append.previous)
             let last = abstains ? AppendResponse.forgotten : log.lastIndex
@@ -98,10 +103,10 @@ extension Raft {
                 previous: append.previous, outcome: .rejected(hint: hint, last: last))
             return send(.appendResponse(response), to: sender, into: &effects)
         }
-        for entry in append.entries
-        where entry.index > log.lastIndex || log.term(at: entry.index) != entry.term
-            || isPlanted(.truncatesOnDuplicate)
-        {
+        for entry in append.entries {
+            var isNew = entry.index > log.lastIndex || log.term(at: entry.index) != entry.term
+            if isPlanted(.truncatesOnDuplicate) { isNew = true }
+            guard isNew else { continue }
             // "If an existing entry conflicts with a new one (same index but different terms), delete the
             // existing entry and all that follow it": but nothing else, for the message may be old and the
             // log already longer.
@@ -110,13 +115,16 @@ extension Raft {
             self.append(entry)
         }
         let lastNew = append.previous.index + UInt64(append.entries.count)
-        if abstains && !isPlanted(.acknowledgesWithoutVote) {
+        var isAbstaining = abstains
+        if isPlanted(.acknowledgesWithoutVote) { isAbstaining = false }
+        if isAbstaining {
             heldOfLeader = max(heldOfLeader, lastNew)
             return acknowledgeCommitted(append.commit, to: sender, into: &effects)
         }
         acknowledge(upTo: lastNew, append.previous, to: sender, into: &effects)
         // "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)".
-        commit = max(commit, isPlanted(.commitsBeyondLog) ? append.commit : min(append.commit, lastNew))
+        commit = max(commit, min(append.commit, lastNew))
+        if isPlanted(.commitsBeyondLog) { commit = max(commit, append.commit) }
     }
 
     /// Tells the leader that the log is the same as its own up to `index`, as soon as that much is durable.
@@ -125,7 +133,8 @@ extension Raft {
     ) {
         let body = Message.Body.appendResponse(
             AppendResponse(previous: previous, outcome: .matched(upTo: index)))
-        if durability.index >= index || isPlanted(.acknowledgesTooEarly) {
+        if isPlanted(.acknowledgesTooEarly) { return send(body, to: leader, into: &effects) }
+        if durability.index >= index {
             send(body, to: leader, into: &effects)
         } else {
             sendWhenDurable(body, to: leader)

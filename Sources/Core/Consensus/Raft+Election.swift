@@ -25,7 +25,8 @@ extension Raft {
     /// Whether a leader was heard so recently that nobody else should be voted for.
     func hearsLeader(at now: Instant) -> Bool {
         if role == .leader { return true }
-        guard leader != nil, let leaderContact, !isPlanted(.forgetsLiveLeader) else { return false }
+        if isPlanted(.forgetsLiveLeader) { return false }
+        guard leader != nil, let leaderContact else { return false }
         return now - leaderContact < options.electionTimeout.lowerBound
     }
 
@@ -138,13 +139,15 @@ extension Raft {
         _ request: VoteRequest, from candidate: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         remember(candidate, Recollection(term: term))
-        let isFree = vote == candidate || (vote == nil && leader == nil) || isPlanted(.votesTwice)
-        let isDeposed = isPlanted(.leaderVotes) && role == .leader
-        if abstains && isFree && isEnough(request.last) {
+        var isFree = vote == candidate || (vote == nil && leader == nil)
+        if isPlanted(.votesTwice) { isFree = true }
+        var mayGrant = isFree && isEnough(request.last)
+        if abstains && mayGrant {
             let question = Message(from: candidate, to: id, term: term, body: .voteRequest(request))
             return postpone(question, at: now)
         }
-        guard isDeposed || (isFree && isEnough(request.last)) else {
+        if isPlanted(.leaderVotes), role == .leader { mayGrant = true }
+        guard mayGrant else {
             let refusal = VoteResponse(granted: false, isPreVote: false)
             send(.voteResponse(refusal), to: candidate, into: &effects)
             if request.isTransfer && isFree { replaceHeir(candidate, at: now, into: &effects) }
@@ -161,7 +164,10 @@ extension Raft {
         // Thesis, figure 3.1: currentTerm and votedFor are "updated on stable storage before responding to
         // RPCs".
         let grant = Message.Body.voteResponse(VoteResponse(granted: true, isPreVote: false))
-        if durability.term == term && (durability.vote == vote || isPlanted(.voteNotAwaited)) {
+        if isPlanted(.voteNotAwaited), durability.term == term {
+            return send(grant, to: candidate, into: &effects)
+        }
+        if durability.term == term && durability.vote == vote {
             send(grant, to: candidate, into: &effects)
         } else {
             sendWhenDurable(grant, to: candidate)

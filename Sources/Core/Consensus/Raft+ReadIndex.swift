@@ -21,8 +21,9 @@ extension Raft {
         // The question itself shows that its sender had not left this term when it asked, which was after its
         // reads began. Where sender and leader are a quorum, no other leader had been elected by then, and
         // nothing that this leader has not committed was acknowledged: the answer needs no heartbeats.
-        let areQuorum = configuration.quorum.isReached { $0 == id || $0 == node }
-        if isReady, areQuorum || isPlanted(.answersQuestionAlone) {
+        var areQuorum = configuration.quorum.isReached { $0 == id || $0 == node }
+        if isPlanted(.answersQuestionAlone) { areQuorum = true }
+        if isReady, areQuorum {
             return send(.readIndexResponse(token: token, index: commit), to: node, into: &effects)
         }
         addRead(ReadRounds.Request(from: node, token: token), into: &effects)
@@ -45,7 +46,9 @@ extension Raft {
         // Thesis 6.4: "If the leader has not yet marked an entry from its current term committed, it waits
         // until it has done so. […] The leader saves its current commit index in a local variable readIndex."
         finishReads(into: &effects)  // A change of members may have made the quorum smaller.
-        guard isReady || isPlanted(.readsBeforeNoop), leadership?.reads.canBegin == true else { return }
+        var hasCommittedInTerm = isReady
+        if isPlanted(.readsBeforeNoop) { hasCommittedInTerm = true }
+        guard hasCommittedInTerm, leadership?.reads.canBegin == true else { return }
         leadership?.reads.begin(at: commit)
         // "The leader needs to make sure it hasn't been superseded by a newer leader of which it is unaware.
         // It issues a new round of heartbeats and waits for their acknowledgments from a majority of the
@@ -62,7 +65,8 @@ extension Raft {
 
     private var isRoundConfirmed: Bool {
         guard let leadership, leadership.reads.isUnderway else { return false }
-        let round = leadership.reads.number - (isPlanted(.oldRoundCounts) ? 1 : 0)
+        var round = leadership.reads.number
+        if isPlanted(.oldRoundCounts) { round -= 1 }
         if isPlanted(.readsWithoutRound) { return true }
         if isPlanted(.oneAnswerConfirmsRound) { return leadership.peers.contains { $0.round >= round } }
         return configuration.quorum.isReached { node in

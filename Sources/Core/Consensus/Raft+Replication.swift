@@ -107,12 +107,16 @@ extension Raft {
         guard let leadership, leadership.mayCommit else { return }
         self.leadership?.mayCommit = false
         let held = configuration.quorum.greatest { node in
-            if node == id { return isPlanted(.leaderCountsUnsynced) ? log.lastIndex : durability.index }
+            if isPlanted(.leaderCountsUnsynced), node == id { return log.lastIndex }
+            if node == id { return durability.index }
             guard let place = leadership.place(of: node) else { return LogIndex.zero }
-            return isPlanted(.commitsWithoutQuorum) ? log.lastIndex : leadership.peers[place].match
+            if isPlanted(.commitsWithoutQuorum) { return log.lastIndex }
+            return leadership.peers[place].match
         }
         guard let held, held > commit else { return }
-        guard log.term(at: held) == term || isPlanted(.commitsOldTerm) else { return }
+        var isOfCurrentTerm = log.term(at: held) == term
+        if isPlanted(.commitsOldTerm) { isOfCurrentTerm = true }
+        guard isOfCurrentTerm else { return }
         commit = held
         // Thesis 4.2.2: "a leader that is removed from the configuration steps down once the Cnew entry is
         // committed".
@@ -134,7 +138,8 @@ extension Raft {
 
     private mutating func sendHeartbeat(to place: Int, into effects: inout [Effect]) {
         guard let peer = leadership?.peers[place], let round = leadership?.reads.number else { return }
-        let known = isPlanted(.heartbeatTellsAll) ? commit : min(peer.match, commit)
+        var known = min(peer.match, commit)
+        if isPlanted(.heartbeatTellsAll) { known = commit }
         leadership?.peers[place].commitSent = max(peer.commitSent, known)
         let heartbeat = Heartbeat(commit: known, round: round, leaderCommit: commit)
         send(.heartbeat(heartbeat), to: peer.id, into: &effects)
@@ -153,7 +158,9 @@ extension Raft {
         guard let due = leadership?.nextHeartbeat, now >= due else { return }
         // Thesis 6.2: "a leader in Raft steps down if an election timeout elapses without a successful round
         // of heartbeats to a majority of its cluster".
-        guard hearsQuorum(at: now) || isPlanted(.leadsWithoutQuorum) else {
+        var hasQuorum = hearsQuorum(at: now)
+        if isPlanted(.leadsWithoutQuorum) { hasQuorum = true }
+        guard hasQuorum else {
             return enter(.follower, term, nil, because: .quorumLost, at: now, into: &effects)
         }
         let nextHeartbeat = now + options.heartbeatInterval

@@ -8,7 +8,8 @@ extension Raft {
     /// ignored.
     mutating func compacted(_ reference: SnapshotReference, firstIndex: LogIndex) {
         let index = reference.position.index
-        let isNewer = index > snapshot.position.index || isPlanted(.lateCheckpointReplacesNewer)
+        var isNewer = index > snapshot.position.index
+        if isPlanted(.lateCheckpointReplacesNewer) { isNewer = true }
         if isNewer && index <= commit { snapshot = reference }
         let first = max(firstIndex, LogIndex.zero.next)
         log.compact(upTo: min(first.previous, snapshot.position.index))
@@ -33,8 +34,9 @@ extension Raft {
         if position.index <= commit { return acknowledge(upTo: commit, position, to: sender, into: &effects) }
         // Thesis, figure 5.3: "If existing log entry has same index and term as snapshot's last included
         // entry, retain log entries following it": then there is nothing to fetch either.
-        let isKept = isPlanted(.keepsContradictedLog) && position.index <= log.lastIndex
-        if log.contains(position) || isKept {
+        var isInLog = log.contains(position)
+        if isPlanted(.keepsContradictedLog), position.index <= log.lastIndex { isInLog = true }
+        if isInLog {
             acknowledge(upTo: position.index, position, to: sender, into: &effects)
             commit = position.index
             return
@@ -50,7 +52,9 @@ extension Raft {
         if fetch?.reference == reference { fetch = nil }
         let position = reference.position
         if position.index > snapshot.position.index { snapshot = reference }
-        if position.index > commit || isPlanted(.installLowersCommit) {
+        var advancesCommit = position.index > commit
+        if isPlanted(.installLowersCommit) { advancesCommit = true }
+        if advancesCommit {
             // Figure 5.3: "Discard the entire log", unless it holds the snapshot's last entry.
             if !log.contains(position) {
                 log = LogTerms(after: position)

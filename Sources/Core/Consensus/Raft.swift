@@ -113,7 +113,7 @@ public struct Raft: Sendable {
             let wait = term == .zero ? options.electionTimeout : options.campaignTimeout
             electionDeadline = now + generator.next(in: wait)
         }
-        if isPlanted(.restartsAsleep) && term > .zero { electionDeadline = .never }
+        if isPlanted(.restartsAsleep), term > .zero { electionDeadline = .never }
     }
 
     /// Takes in one event and appends what is to be done about it to `effects`. ``flush(at:into:)`` must
@@ -205,7 +205,10 @@ extension Raft {
             return receivePreVoteGrant(message, at: now, into: &effects)
         default: break
         }
-        if message.term < term && !isPlanted(.heedsOldTerms) { return receiveStale(message, into: &effects) }
+        if isPlanted(.heedsOldTerms), message.term < term {
+            return dispatch(message, at: now, into: &effects)
+        }
+        if message.term < term { return receiveStale(message, into: &effects) }
         if message.term > term && !adoptTerm(of: message, at: now, into: &effects) { return }
         dispatch(message, at: now, into: &effects)
     }
@@ -243,8 +246,8 @@ extension Raft {
         case .voteRequest(let request):
             // Thesis 4.2.3: "if a server receives a RequestVote request within the minimum election timeout
             // of hearing from a current leader, it does not update its term or grant its vote."
-            let isTransfer = request.isTransfer && !isPlanted(.refusesTransferredVote)
-            if !isTransfer && hearsLeader(at: now) { return false }
+            if !request.isTransfer && hearsLeader(at: now) { return false }
+            if isPlanted(.refusesTransferredVote), hearsLeader(at: now) { return false }
             enter(
                 .follower, message.term, nil, because: .laterTerm(from: message.from), at: now, into: &effects
             )
@@ -282,7 +285,8 @@ extension Raft {
         _ body: Message.Body, to node: NodeID, term other: Term? = nil, into effects: inout [Effect]
     ) {
         let message = Message(from: id, to: node, term: other ?? term, body: body)
-        let mayLeave = durability.term == term || isPlanted(.tellsTermTooEarly)
+        var mayLeave = durability.term == term
+        if isPlanted(.tellsTermTooEarly) { mayLeave = true }
         if mayLeave { effects.append(.send(message)) } else { durability.append(message) }
     }
 

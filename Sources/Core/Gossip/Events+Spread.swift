@@ -62,7 +62,9 @@ extension Events {
             counters.stale += 1
             return
         }
-        guard !hasSeen(part.id) || isPlanted(.eventsComeTwice), part.age < part.ttl else {
+        var isNew = !hasSeen(part.id)
+        if isPlanted(.eventsComeTwice) { isNew = true }
+        guard isNew, part.age < part.ttl else {
             counters.duplicates += 1
             return
         }
@@ -126,8 +128,9 @@ extension Events {
             let event = kept[place].event
             let stream = event.id.stream
             guard stream >= digest.first, stream <= digest.last, event.expires > now,
-                theirs[stream]?.contains(event.id.counter) != true, !isPlanted(.comparisonsRepairNothing)
+                theirs[stream]?.contains(event.id.counter) != true
             else { continue }
+            if isPlanted(.comparisonsRepairNothing) { continue }
             room -= EventPart.count(of: event.body.count)
             guard room >= 0 else { break }
             counters.repairs += 1

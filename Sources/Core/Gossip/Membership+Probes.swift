@@ -4,9 +4,8 @@ internal import Primitives
 extension Membership {
     /// Turns the present probe and, when its period is over, begins the next one.
     mutating func turnProbe(at now: Instant, into effects: inout [Effect]) {
-        if let probe, !probe.hasAskedHelpers, !probe.isAnswered, probe.timeout <= now, now < nextPeriod,
-            !isPlanted(.noHelpers)
-        {
+        if let probe, !probe.hasAskedHelpers, !probe.isAnswered, probe.timeout <= now, now < nextPeriod {
+            if isPlanted(.noHelpers) { return }
             askHelpers(at: now, into: &effects)
         }
         guard nextPeriod <= now else { return }

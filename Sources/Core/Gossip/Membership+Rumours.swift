@@ -109,9 +109,8 @@ extension Membership {
 
     /// Something was said of this node itself. If it is wrong, a greater incarnation says so.
     private mutating func object(to rumour: Rumour, at now: Instant, into effects: inout [Effect]) {
-        guard rumour.overrides(isLeaving ? .left : .alive, incarnation), !isPlanted(.nobodyObjects) else {
-            return
-        }
+        guard rumour.overrides(isLeaving ? .left : .alive, incarnation) else { return }
+        if isPlanted(.nobodyObjects) { return }
         // The number of an earlier process may be the greater one if the clock was set back.
         incarnation = Incarnation(
             process: rumour.incarnation.process, refutation: rumour.incarnation.refutation + 1)

@@ -20,7 +20,9 @@ extension Connection {
         precondition(phase == .answering, "there is no request to answer")
         willOutput(at: moment)
         // After 421 the client had better look for the right server anew than go on with this one.
-        let closes = response.closes || response.status == 421 && !isPlanted(.keepsMisdirected) || willClose
+        var isMisdirected = response.status == 421
+        if isPlanted(.keepsMisdirected) { isMisdirected = false }
+        let closes = response.closes || isMisdirected || willClose
         let count = response.body.count
         appendHead(response, moment)
         if response.status != 204, response.status != 304 {

@@ -181,7 +181,9 @@ public struct Broadcast: Sendable {
     private mutating func settle(_ id: BroadcastID, into effects: inout [Effect]) {
         guard let entry = pending[id] else { return }
         let everyone = peers.count + 1
-        if !entry.isDelivered, entry.holders.count * 2 > everyone || isPlanted(.uniformDoesNotWait) {
+        var hasMajority = entry.holders.count * 2 > everyone
+        if isPlanted(.uniformDoesNotWait) { hasMajority = true }
+        if !entry.isDelivered, hasMajority {
             pending[id]?.isDelivered = true
             settled.append(id)
             tally.delivered += 1

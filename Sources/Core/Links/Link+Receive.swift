@@ -20,7 +20,9 @@ extension Link {
             counters.malformed += 1
             return
         }
-        if let peer, header.source < peer, !isPlanted(.linkHeedsTheDead) {
+        var isStale = peer.map { header.source < $0 } ?? false
+        if isPlanted(.linkHeedsTheDead) { isStale = false }
+        if isStale {
             counters.stale += 1
             return
         }
@@ -63,7 +65,8 @@ extension Link {
         let isRestart = peer != nil
         peer = process
         effects.append(.connected(isRestart ? .restarted : .answered, incarnation: process))
-        guard isRestart, !isPlanted(.restartKeepsNumbers) else { return }
+        guard isRestart else { return }
+        if isPlanted(.restartKeepsNumbers) { return }
         counters.restarts += 1
         counters.abandoned += UInt64(reception.heldCount)
         for number in base..<next {
@@ -95,7 +98,8 @@ extension Link {
         }
         peerNext = max(peerNext, header.next)
         if peerNext >= base { (floorAt, floorAttempts) = (.never, 0) }
-        let end = isPlanted(.linkBelievesTooMuch) ? next : header.next
+        var end = header.next
+        if isPlanted(.linkBelievesTooMuch) { end = next }
         if end > base { for place in base..<end { number(place, &self) } }
         for (place, byte) in header.bitmap.enumerated() where byte != 0 {
             for bit in 0..<8 where byte >> UInt8(bit) & 1 == 1 {
@@ -114,7 +118,9 @@ extension Link {
     /// Takes a message of the perfect rung or above, unless it came before.
     private mutating func take(_ frame: LinkFrame, into effects: inout [Effect]) {
         let (number, message) = (frame.number, frame.message)
-        if reception.has(number), !isPlanted(.linkDeliversTwice) {
+        var isDuplicate = reception.has(number)
+        if isPlanted(.linkDeliversTwice) { isDuplicate = false }
+        if isDuplicate {
             counters[message.rung].duplicates += 1
             acknowledgeAt = Instant(nanoseconds: .min)
             return
@@ -128,7 +134,9 @@ extension Link {
         }
         if reception.isBelowHighest(number) { counters[message.rung].reordered += 1 }
         reception.note(number)
-        if message.rung == .perfect || isInOrder || isPlanted(.fifoDoesNotWait) {
+        var isDeliverable = message.rung == .perfect || isInOrder
+        if isPlanted(.fifoDoesNotWait) { isDeliverable = true }
+        if isDeliverable {
             deliver(message, into: &effects)
         } else {
             reception.hold(message, as: number)

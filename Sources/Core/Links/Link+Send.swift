@@ -160,7 +160,9 @@ extension Link {
         for number in base..<next {
             guard var slot = slots[place(of: number)], !slot.isLost else { continue }
             let isOvertaken = slot.sent + reordering < latestAcknowledged
-            if slot.due <= now || isOvertaken, !isPlanted(.linkNeverRepeats) {
+            var seemsLost = slot.due <= now || isOvertaken
+            if isPlanted(.linkNeverRepeats) { seemsLost = false }
+            if seemsLost {
                 if budget > 0 {
                     budget -= slot.message.bytes.count
                     congestion.lose(sent: slot.sent, at: now)

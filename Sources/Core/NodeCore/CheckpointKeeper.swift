@@ -163,7 +163,8 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
     /// turn out damaged. While there is only one the log stays whole.
     private func cutBelow() throws(DiskError) -> LogIndex {
         let present = try store.list()
-        let oldest = isPlanted(.cutsToNewestCheckpoint) ? present.first : present.last
+        var oldest = present.last
+        if isPlanted(.cutsToNewestCheckpoint) { oldest = present.first }
         guard present.count >= store.kept, let oldest else { return .zero }
         return oldest.position.index.next
     }
@@ -223,7 +224,9 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         do {
             guard offset == current.offset else { throw SnapshotProblem.gap }
             current.offset += UInt64(bytes.count)
-            if !hasMemory(), !isPlanted(.snapshotIgnoresBudget) {
+            var isOverBudget = !hasMemory()
+            if isPlanted(.snapshotIgnoresBudget) { isOverBudget = false }
+            if isOverBudget {
                 current.reader = nil
                 giveUpWriting("the memory is needed for the leader's snapshot", into: &reports)
             }
@@ -242,7 +245,12 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
             guard keyspace.appliedIndex == reference.position.index,
                 keyspace.appliedTerm == reference.position.term, current.reader?.header?.cluster == cluster
             else { throw SnapshotProblem.another }
-            if !isPlanted(.installsBeforeDurable) { _ = try current.file.finish() }
+            if isPlanted(.installsBeforeDurable) {
+                served.replaced(reference.position)
+                try store.prune()
+                return reports.append(.snapshotLoaded(keyspace, reference))
+            }
+            _ = try current.file.finish()
             served.replaced(reference.position)
             try store.prune()
             return reports.append(.snapshotLoaded(keyspace, reference))

@@ -42,7 +42,8 @@ public struct Entitlement: Sendable {
         self.own = own
         self.standing = standing
         self.newDisk = newDisk ?? 0
-        guard newDisk != nil, standing?.hasVote != false || !isPlanted(.emptyDiskVotes) else { return }
+        guard newDisk != nil else { return }
+        if isPlanted(.emptyDiskVotes), standing?.hasVote == false { return }
         if let standing, !standing.hasVote {
             founding = Founding(own: own, peers: peers, standing: standing)
         } else {
@@ -89,9 +90,9 @@ public struct Entitlement: Sendable {
         }
         if recalling != nil {
             if let committed = testimony?.committed { node.hear(committed, at: now, wall: wall) }
-            guard let known = testimony?.recollection, node.replica.raft.hasForgotten(known, of: peer),
-                !isPlanted(.olderCopyVotes)
-            else {
+            var known = testimony?.recollection
+            if isPlanted(.olderCopyVotes) { known = nil }
+            guard let known, node.replica.raft.hasForgotten(known, of: peer) else {
                 recalling?.note(peer, hasAnswered: testimony != nil, at: now)
                 return nil
             }

@@ -67,7 +67,8 @@ extension Node {
     /// Whether a peer that addresses this node has another history; records the peer if it has.
     public mutating func rejects(_ stamp: HistoryStamp, of peer: NodeID, isLeader: Bool = false) -> Bool {
         let isClaim = linkPlace(peer) == nil && replica.raft.configuration.voters == [own]
-        guard isForeign(stamp, isClaim: isClaim), !isPlanted(.acceptsForeignHistory) else { return false }
+        guard isForeign(stamp, isClaim: isClaim) else { return false }
+        if isPlanted(.acceptsForeignHistory) { return false }
         // A restore is deliberate: what is left of the old cluster can't stop it, unless that still works.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
         if isLeader { historyGuard.foreignLeader = peer }
@@ -92,7 +93,8 @@ extension Node {
     /// dropped, which Raft tolerates.
     mutating func acceptsHistory(of envelope: Envelope) -> Bool {
         let stamp = replica.keyspace.history
-        if (stamp.id != nil && envelope.history == stamp) || isPlanted(.acceptsForeignHistory) { return true }
+        if stamp.id != nil && envelope.history == stamp { return true }
+        if isPlanted(.acceptsForeignHistory) { return true }
         if rejectsHistory(of: envelope) { return false }
         guard envelope.isFromLeader || envelope.isFromCandidate else { return true }
         // Every later leader of this history has the entry with the identity.
@@ -109,16 +111,16 @@ extension Node {
         // A candidate with an identity may be left over from an earlier restore of the same backup, and would
         // issue that one's numbers again. But voters that can split evenly might never elect anyone else.
         guard envelope.history.id == nil else { return false }
+        if isPlanted(.ignoresUnappliedIdentity) { return true }
         return envelope.unappliedHistoryID == nil || replica.raft.configuration.voters.count.isMultiple(of: 2)
-            || isPlanted(.ignoresUnappliedIdentity)
     }
 
     /// Whether Raft would take this node's unapplied identity entry for that of a leader with identity `id`.
     /// Two restores of one backup use the same indexes and terms. A stale entry of this history can't match.
     private func contradictsLog(_ envelope: Envelope, of id: HistoryID) -> Bool {
-        guard let logged = replica.firstUnappliedIdentity(), logged.id != id,
-            !isPlanted(.acceptsForeignHistory), !isPlanted(.ignoresUnappliedIdentity)
-        else { return false }
+        guard let logged = replica.firstUnappliedIdentity(), logged.id != id else { return false }
+        if isPlanted(.acceptsForeignHistory) { return false }
+        if isPlanted(.ignoresUnappliedIdentity) { return false }
         func matches(_ index: LogIndex, _ term: Term) -> Bool {
             index >= logged.position.index && replica.raft.term(at: index) == term
         }

@@ -114,7 +114,11 @@ public struct LogKeeper<D: Disk>: ~Copyable {
             messages.append(contentsOf: persist.thenSend)
         }
         guard sequence > 0 else { return }
-        if isPlanted(.ignoresDiskErrors) { try? log.sync() } else { try log.sync() }
+        if isPlanted(.ignoresDiskErrors) {
+            try? log.sync()
+            return reports.append(.persisted(sequence: sequence, thenSend: messages))
+        }
+        try log.sync()
         reports.append(.persisted(sequence: sequence, thenSend: messages))
     }
 

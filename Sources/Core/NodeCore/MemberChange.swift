@@ -49,16 +49,15 @@ extension MemberStep {
         if configuration != settled { return .become(settled) }
         if configuration.voters == voters { return .done }
         // All of them at once, so that there are never fewer voters than before and after.
-        let missing = voters.filter { !configuration.isVoter($0) && !ready.contains($0) }
-        guard missing.isEmpty || isPlanted(.votesBeforeItHolds) else { return .wait(for: missing) }
+        var missing = voters.filter { !configuration.isVoter($0) && !ready.contains($0) }
+        if isPlanted(.votesBeforeItHolds) { missing = [] }
+        guard missing.isEmpty else { return .wait(for: missing) }
         // To begin what can't be ended would stop the cluster.
         let both = Quorum(voters: voters, outgoing: configuration.voters)
-        let areAllReady = voters.allSatisfy { $0 == own || ready.contains($0) }
-        guard both.isReached(by: { $0 == own || ready.contains($0) }),
-            areAllReady || !isPlanted(.waitsForAllVoters)
-        else {
-            return .wait(for: voters.filter { $0 != own && !ready.contains($0) })
-        }
+        func isReady(_ node: NodeID) -> Bool { node == own || ready.contains(node) }
+        var canComplete = both.isReached(by: isReady)
+        if isPlanted(.waitsForAllVoters), !voters.allSatisfy(isReady) { canComplete = false }
+        guard canComplete else { return .wait(for: voters.filter { !isReady($0) }) }
         return byHeir(
             Configuration(voters: voters, outgoing: configuration.voters, learners: staying.map(\.id)))
     }
@@ -118,13 +117,14 @@ extension Node {
         guard changing.looksAt == .never || now >= changing.looksAt else { return }
         changing.looksAt = now + MemberChange.pause
         // One step after the other, and none before this leader knows what is committed.
-        let isCommitted = index <= replica.raft.commit || isPlanted(.changesMembersInParallel)
+        var isCommitted = index <= replica.raft.commit
+        if isPlanted(.changesMembersInParallel) { isCommitted = true }
         if isPlanted(.leavesJointAgain), replica.configuration.isJoint, !replica.raft.configuration.isJoint {
             return step(.changeMembers(replica.raft.configuration), now, wall)
         }
-        guard replica.raft.isReady || isPlanted(.changesMembersEarly), isCommitted,
-            replica.raft.transferTarget == nil
-        else { return }
+        var isReady = replica.raft.isReady
+        if isPlanted(.changesMembersEarly) { isReady = true }
+        guard isReady, isCommitted, replica.raft.transferTarget == nil else { return }
         switch memberStep(at: now) {
         case .done: changing.settle(version, index, term)
         case .become(let next): step(.changeMembers(next), now, wall)
@@ -184,8 +184,8 @@ extension Node {
             return
         }
         memberChanges += 1
-        for place in links.indices.reversed()
-        where replica.hasRemoved(links[place].id) && !isPlanted(.leadsRemovedMembers) {
+        for place in links.indices.reversed() where replica.hasRemoved(links[place].id) {
+            if isPlanted(.leadsRemovedMembers) { continue }
             for request in links[place].releaseHeld() {
                 let envelope = Envelope(
                     cluster: cluster, from: own, to: links[place].id, incarnation: incarnation, batch: 0,

@@ -22,6 +22,7 @@ extension Node {
             guard links[place].isSlow(at: now) else { return }
             if links[place].longestWait(at: now) > Self.linePatience { isLate = true }
         }
-        if isLate, !isPlanted(.thinLineLeads) { step(.overtaken, now, wall) }
+        if isPlanted(.thinLineLeads) { return }
+        if isLate { step(.overtaken, now, wall) }
     }
 }

@@ -51,8 +51,10 @@ extension Node {
     }
 
     mutating func take(_ envelope: Envelope, link place: Int, _ now: Instant, _ wall: WallTime) {
-        guard envelope.cluster == cluster || isPlanted(.heedsOtherClusters), envelope.to == own,
-            envelope.from == links[place].id, acceptsHistory(of: envelope),
+        var isOwnCluster = envelope.cluster == cluster
+        if isPlanted(.heedsOtherClusters) { isOwnCluster = true }
+        guard isOwnCluster, envelope.to == own, envelope.from == links[place].id,
+            acceptsHistory(of: envelope),
             links[place].note(envelope, at: now)
         else { return }
         for message in envelope.messages where !links[place].isOutdated(message, of: envelope.batch) {

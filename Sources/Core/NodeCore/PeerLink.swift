@@ -134,7 +134,9 @@ public struct PeerLink: Sendable {
 
     /// Notes a batch of the peer; false if it was seen before.
     mutating func note(_ envelope: Envelope, at now: Instant) -> Bool {
-        guard seen.insert(envelope.batch, of: envelope.incarnation) || isPlanted(.takesBatchTwice) else {
+        var isNew = seen.insert(envelope.batch, of: envelope.incarnation)
+        if isPlanted(.takesBatchTwice) { isNew = true }
+        guard isNew else {
             duplicates += 1
             return false
         }
@@ -151,8 +153,8 @@ public struct PeerLink: Sendable {
     /// Whether a message of the batch that was noted last is a hand-over from long ago. The leader has given
     /// that up, and would lose its office for nothing; or it repeats it with each heartbeat.
     func isOutdated(_ message: PeerMessage, of batch: UInt64) -> Bool {
-        message.handsOver && seen.lateness(of: batch) > limits.handOverLateness
-            && !isPlanted(.heedsLateHandOver)
+        if isPlanted(.heedsLateHandOver) { return false }
+        return message.handsOver && seen.lateness(of: batch) > limits.handOverLateness
     }
 
     mutating func hold(_ request: Held) { held.append(request) }
@@ -231,7 +233,8 @@ public struct PeerLink: Sendable {
 
     /// A large request has ended after so long.
     private mutating func adapt(to span: Instant.Span, bytes: Int, at now: Instant) {
-        if span > .seconds(1), !isPlanted(.batchesIgnoreLine) {
+        if span > .seconds(1) {
+            if isPlanted(.batchesIgnoreLine) { return }
             room = max(room / 2, limits.large)
             lastThin = (now, bytes * 1_000 / Int(span.milliseconds))
         }
@@ -271,7 +274,8 @@ public struct PeerLink: Sendable {
         failures += 1
         isFailing = true
         guard let request = end(batch) else { return [] }
-        return reached && !isPlanted(.takesSilenceForLoss) ? [] : request.requests
+        if isPlanted(.takesSilenceForLoss) { return request.requests }
+        return reached ? [] : request.requests
     }
 
     /// A batch was lost on its way, or its answer was, and nobody says so: neither does it show how long the

@@ -138,8 +138,8 @@ public func restore<D: Disk>(
         }
         // The older one and the log stand for all that these held: they must not pass for sound ones later.
         for position in base.damaged { try checkpoints.remove(position) }
-        let isTrusted = isPlanted(.emptyDiskVotes) && standing?.hasVote == false
-        let abstains = settings.newDisk != nil && !isTrusted
+        var abstains = settings.newDisk != nil
+        if isPlanted(.emptyDiskVotes), standing?.hasVote == false { abstains = false }
         let replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
         let isAlone = abstains && !replica.raft.abstains
         if isAlone, standing?.hasVote == false {
@@ -268,11 +268,12 @@ private func replay<D: Disk>(
         let first = base.keyspace.appliedIndex.next
         for entry in try log.entries(from: first, to: commit.next, maxBytes: 4 << 20) {
             logBytes += entry.payload.count + 40
-            let isAdopted =
-                isPlanted(.adoptsDamagedIndex) && base.damaged.contains { $0.index >= entry.index }
             switch entry.kind {
-            case .command where isAdopted: base.keyspace.skip(index: entry.index, term: entry.term)
             case .command:
+                if isPlanted(.adoptsDamagedIndex), base.damaged.contains(where: { $0.index >= entry.index }) {
+                    base.keyspace.skip(index: entry.index, term: entry.term)
+                    break
+                }
                 _ = base.keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
                 // Nobody waits for anything yet.
                 _ = base.keyspace.takeNews()
@@ -291,7 +292,8 @@ private func replay<D: Disk>(
     }
     var restored = Raft.Restored(
         hardState: hardState, snapshot: base.reference, log: log.terms,
-        configurations: isPlanted(.forgetsLoggedMembers) ? [] : log.recovered.configurations)
+        configurations: log.recovered.configurations)
+    if isPlanted(.forgetsLoggedMembers) { restored.configurations = [] }
     // Who is alone has nobody to ask.
     let list = base.keyspace.memberList
     restored.abstains = abstains && (list.version > 0 ? list.staying.count : settings.voters.count) > 1

@@ -6,7 +6,8 @@ extension Replica {
     /// Applies what is committed, up to the limit of one turn, and answers the clients that wait for it.
     mutating func applyCommitted(at now: Instant, into effects: inout [ReplicaEffect]) {
         var budget = limits.appliesPerTurn
-        var end = isPlanted(.appliesUncommitted) ? raft.lastIndex : raft.commit
+        var end = raft.commit
+        if isPlanted(.appliesUncommitted) { end = raft.lastIndex }
         if isPlanted(.appliesDurable) { end = raft.durableIndex }
         entries: while keyspace.appliedIndex < end, budget > 0 {
             budget -= 1
@@ -28,7 +29,8 @@ extension Replica {
                 configuration = decoded
                 keyspace.skip(index: entry.index, term: entry.term)
             }
-            if index == freezeAt, !isPlanted(.freezesAtEndOfTurn) { freeze(into: &effects) }
+            if isPlanted(.freezesAtEndOfTurn) { continue }
+            if index == freezeAt { freeze(into: &effects) }
         }
         if isPlanted(.freezesAtEndOfTurn), let freezeAt, keyspace.appliedIndex >= freezeAt {
             freeze(into: &effects)
@@ -60,7 +62,8 @@ extension Replica {
     private mutating func enter(_ term: Term, at now: Instant) {
         appliedTerm = term
         guard !writes.isEmpty else { return }
-        let fence = isPlanted(.resendsWithoutFence) ? term.next : term
+        var fence = term
+        if isPlanted(.resendsWithoutFence) { fence = term.next }
         for id in writes.sent(before: fence) { writes.markUnsent(id, until: now + limits.leaderWait) }
     }
 
@@ -103,9 +106,16 @@ extension Replica {
         logBytesSinceCheckpoint = 0
         var position = LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm)
         if isPlanted(.misnamesCheckpoint) { position = raft.lastPosition }
-        let members = isPlanted(.checkpointKeepsMembers) ? checkpoint.configuration : configuration
+        var members = configuration
+        if isPlanted(.checkpointKeepsMembers) { members = checkpoint.configuration }
         let reference = SnapshotReference(position: position, configuration: members)
         effects.append(.checkpoint(keyspace, reference))
+    }
+
+    private mutating func replaceKeyspace(with loaded: Keyspace, at now: Instant) {
+        keyspace = loaded
+        if isPlanted(.installForgetsTimers) { return }
+        measureTimers(at: now)
     }
 
     /// Puts a snapshot of the leader in place of the state.
@@ -115,9 +125,10 @@ extension Replica {
     ) {
         let position = reference.position
         if position.index > checkpoint.position.index { checkpoint = reference }
-        if position.index > keyspace.appliedIndex || isPlanted(.installsOlderSnapshot) {
-            keyspace = loaded
-            if !isPlanted(.installForgetsTimers) { measureTimers(at: now) }
+        var isNewer = position.index > keyspace.appliedIndex
+        if isPlanted(.installsOlderSnapshot) { isNewer = true }
+        if isNewer {
+            replaceKeyspace(with: loaded, at: now)
             effects.append(.replaced)
             appliedTerm = max(appliedTerm, position.term)
             configuration = reference.configuration
@@ -125,7 +136,9 @@ extension Replica {
             // A snapshot hides which commands it holds: writes that were on their way may be among them, but
             // not those of a later term than its last entry's.
             for id in writes.sent(before: position.term.next) {
-                if writes[id]?.isRefused == true || isPlanted(.resendsAfterInstall) {
+                var mayResend = writes[id]?.isRefused == true
+                if isPlanted(.resendsAfterInstall) { mayResend = true }
+                if mayResend {
                     writes.markUnsent(id, until: now + limits.leaderWait)
                 } else if let pending = writes.remove(id) {
                     effects.append(.refused(token: pending.token, id, .unknown))

@@ -153,7 +153,8 @@ extension Replica {
     mutating func finishRound(_ token: UInt64, at index: LogIndex, into effects: inout [ReplicaEffect]) {
         heardCommit = max(heardCommit, index)
         guard let ready = reads.endRound(token) else { return }
-        if keyspace.appliedIndex >= index || isPlanted(.readsBeforeApplied) {
+        if isPlanted(.readsBeforeApplied) { return release(ready, into: &effects) }
+        if keyspace.appliedIndex >= index {
             release(ready, into: &effects)
         } else {
             reads.barriers.append(PendingReads.Barrier(index: index, reads: ready))

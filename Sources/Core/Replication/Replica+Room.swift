@@ -18,24 +18,24 @@ extension Replica {
 
     /// The disk keeps the node from leading if another one could do better.
     mutating func noteHindrance(at now: Instant, into effects: inout [ReplicaEffect]) {
-        let isHampered = isStalled || isShortOfSpace && !areOthersShortOfSpace
-        stepRaft(.hampered(isHampered && !isPlanted(.fullDiskLeads)), at: now, into: &effects)
+        var isHampered = isStalled || isShortOfSpace && !areOthersShortOfSpace
+        if isPlanted(.fullDiskLeads) { isHampered = false }
+        stepRaft(.hampered(isHampered), at: now, into: &effects)
     }
 
     /// Whether there is no room for what an operation adds. What there is room for counts from now on.
     mutating func lacksRoom(for operation: Store.Operation) -> Bool {
-        guard refusesWrites || room.bytes < .max && !isPlanted(.writesWithoutMemory) else { return false }
-        guard operation.needsRoom || isPlanted(.refusesDeletionsWithoutRoom) else {
-            return lacksReserve(for: operation)
-        }
+        guard refusesWrites || room.bytes < .max else { return false }
+        if isPlanted(.writesWithoutMemory), !refusesWrites { return false }
+        if isPlanted(.refusesDeletionsWithoutRoom) { return !takeRoom(operation.storedBytes) }
+        guard operation.needsRoom else { return lacksReserve(for: operation) }
         return !takeRoom(operation.storedBytes)
     }
 
     /// The same for a command that another node has encoded.
     mutating func lacksRoom(forEncoded payload: [UInt8]) -> Bool {
-        guard refusesWrites || room.bytes < .max && !isPlanted(.takesForwardsWithoutMemory) else {
-            return false
-        }
+        guard refusesWrites || room.bytes < .max else { return false }
+        if isPlanted(.takesForwardsWithoutMemory), !refusesWrites { return false }
         if takeRoom(payload.count) { return false }
         guard let operation = (try? Command(decoding: payload))?.operation else { return true }
         return operation.needsRoom || lacksReserve(for: operation)

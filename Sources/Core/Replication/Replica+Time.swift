@@ -25,8 +25,10 @@ extension Replica {
 
     /// As leader: says in the log what time it is if the log's time is ahead of that.
     mutating func correctTime(at now: Instant, wall: WallTime) {
-        guard isAhead(of: wall), !isPlanted(.timeStaysAhead) else { return timing.aheadSince = nil }
-        let level = isPlanted(.ignoresAgreedLevel) ? .newest : max(keyspace.agreedLevel, limits.leastLevel)
+        if isPlanted(.timeStaysAhead) { return timing.aheadSince = nil }
+        guard isAhead(of: wall) else { return timing.aheadSince = nil }
+        var level = max(keyspace.agreedLevel, limits.leastLevel)
+        if isPlanted(.ignoresAgreedLevel) { level = .newest }
         guard level >= .timeTurnsBack, raft.role == .leader,
             keyspace.appliedTerm == raft.term, raft.transferTarget == nil
         else { return }

@@ -50,10 +50,9 @@ extension Replica {
         _ = keyspace.takeNews()
         var queue = TimerQueue()
         keyspace.coordination.forEachTimer { number, duration, remaining in
-            queue.arm(
-                number, at: now + .milliseconds(isPlanted(.restartEndsTimers) ? 0 : Int(remaining)),
-                duration: .milliseconds(Int(duration)),
-                now: now)
+            var deadline = now + .milliseconds(Int(remaining))
+            if isPlanted(.restartEndsTimers) { deadline = now }
+            queue.arm(number, at: deadline, duration: .milliseconds(Int(duration)), now: now)
         }
         timing.queue = queue
         // Nobody has measured while this node was down, and perhaps no other node was up.
@@ -101,13 +100,15 @@ extension Replica {
             now = now + .milliseconds(Int(ahead - (timing.wallAhead ?? ahead)))
         }
         if timing.term != raft.term { beginTerm(at: now) }
-        for number in timing.dates.takeDue(at: wall) where !isPlanted(.outageDelaysDates) {
+        for number in timing.dates.takeDue(at: wall) {
+            if isPlanted(.outageDelaysDates) { continue }
             timing.queue.shorten(number, to: now)
         }
         if timing.firing.isEmpty || timing.retryAt <= now {
             let retryAt = now + limits.timerRetry
-            var numbers = timing.queue.takeDue(
-                at: now, limit: limits.timersPerFiring, retryAt: isPlanted(.firesOnlyOnce) ? .never : retryAt)
+            var dueAgainAt = retryAt
+            if isPlanted(.firesOnlyOnce) { dueAgainAt = .never }
+            var numbers = timing.queue.takeDue(at: now, limit: limits.timersPerFiring, retryAt: dueAgainAt)
             numbers.removeAll { number in
                 // The clock was ahead when the timer was armed, or was set back since.
                 guard let wait = timing.dates.wait(of: number, at: wall) else { return false }

@@ -167,7 +167,8 @@ extension Replica {
     /// Whether there is a leader that takes writes. While leadership is handed over they wait for the next
     /// one.
     var canSubmit: Bool {
-        raft.leader != nil && (raft.transferTarget == nil || isPlanted(.proposesDuringTransfer))
+        if isPlanted(.proposesDuringTransfer) { return raft.leader != nil }
+        return raft.leader != nil && raft.transferTarget == nil
     }
 
     /// Gives every waiting write to the leader, if there is one.
@@ -242,7 +243,8 @@ extension Replica {
     mutating func take(
         _ forward: Forward, from peer: NodeID, wall: WallTime, into effects: inout [ReplicaEffect]
     ) {
-        let isOwnTerm = raft.term == forward.term || isPlanted(.takesForwardOfOtherTerm)
+        var isOwnTerm = raft.term == forward.term
+        if isPlanted(.takesForwardOfOtherTerm) { isOwnTerm = true }
         let leads = raft.role == .leader && isOwnTerm && raft.transferTarget == nil
         let reason: ForwardRefusal.Reason = leads ? .storageFull : .notLeader
         var refused: [RequestID] = []

@@ -353,9 +353,10 @@ public struct Replica: Sendable {
     /// Fails requests whose time is over.
     private mutating func sweep(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard now >= nextSweep else { return }
-        for expired in writes.removeExpired(at: now) where !isPlanted(.leavesClientsWaiting) {
-            let isDefinite = expired.write.isInNoLog || isPlanted(.callsUnknownDefinite)
-            let refusal: WriteRefusal = isDefinite ? .noLeader : .unknown
+        for expired in writes.removeExpired(at: now) {
+            if isPlanted(.leavesClientsWaiting) { continue }
+            var refusal: WriteRefusal = expired.write.isInNoLog ? .noLeader : .unknown
+            if isPlanted(.callsUnknownDefinite) { refusal = .noLeader }
             effects.append(.refused(token: expired.write.token, expired.id, refusal))
         }
         for token in reads.removeExpired(at: now) {

@@ -65,7 +65,9 @@ struct Batch {
 
     mutating func append(hardState: HardState) {
         var payload = ByteWriter(capacity: 8)
-        payload.fixed(isPlanted(.voteNotWritten) ? 0 : hardState.vote?.rawValue ?? 0)
+        var vote = hardState.vote
+        if isPlanted(.voteNotWritten) { vote = nil }
+        payload.fixed(vote?.rawValue ?? 0)
         append(
             .hardState, entryKind: 0, index: hardState.commit.rawValue, term: hardState.term.rawValue,
             payload: payload.bytes)

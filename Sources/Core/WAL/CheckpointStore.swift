@@ -177,7 +177,11 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
             }
             try disk.sync(file)
             try disk.rename(file.path, to: target)
-            if !isPlanted(.renamesCheckpointUnsynced) { try disk.syncDirectory(directory) }
+            if isPlanted(.renamesCheckpointUnsynced) {
+                isOpen = false
+                return disk.close(file)
+            }
+            try disk.syncDirectory(directory)
             isOpen = false
             disk.close(file)
         } catch {

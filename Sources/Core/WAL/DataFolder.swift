@@ -107,7 +107,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
     public func verify(
         cluster: ClusterID?, node: NodeID?, nodeName: String?, group: GroupID = .first
     ) throws(DataFolderError) {
-        guard let identity, !isPlanted(.takesForeignFolder) else { return }
+        if isPlanted(.takesForeignFolder) { return }
+        guard let identity else { return }
         func refuse(_ what: String, _ found: String, _ wanted: String) -> DataFolderError {
             .foreign(path: path, reason: "it is of \(what) \(found), and this is \(wanted)")
         }

@@ -91,7 +91,8 @@ struct LogOpening<D: Disk> {
                 let found = try SegmentHeader.decode(
                     Array(sector[..<count]), sequence: sequence, identity: identity, file: path)
                 if sequence == newest && size < found.header.capacity {
-                    isCutShort = !isPlanted(.cutLogVotes)
+                    isCutShort = true
+                    if isPlanted(.cutLogVotes) { isCutShort = false }
                     notes.append(
                         "\(path) was \(found.header.capacity) bytes long and now is \(size): what the node "
                             + "acknowledged may be missing")
@@ -145,13 +146,14 @@ struct LogOpening<D: Disk> {
             try take(found, in: segment, bytes: scanner.window.bytes)
         }
         if isLast {
-            let proof = try attempting { () throws(DiskError) in try scanner.proofOfLoss(on: disk) }
-            if let proof, !isPlanted(.takesDamageForTornTail) {
+            var proof = try attempting { () throws(DiskError) in try scanner.proofOfLoss(on: disk) }
+            if isPlanted(.takesDamageForTornTail) { proof = nil }
+            if let proof {
                 throw corrupt(segment, scanner.offset, "the record at \(proof) says this was durable")
             }
             (end, chain) = (scanner.offset, scanner.chain)
             let isTorn = try attempting { () throws(DiskError) in try scanner.isTorn(on: disk) }
-            if isTorn && isPlanted(.refusesTornTail) { throw corrupt(segment, scanner.offset, "torn") }
+            if isPlanted(.refusesTornTail), isTorn { throw corrupt(segment, scanner.offset, "torn") }
             if isTorn {
                 notes.append(
                     "the log was cut after \(view.terms.last): what stood there was never acknowledged")

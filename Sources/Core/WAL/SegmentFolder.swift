@@ -90,10 +90,12 @@ struct SegmentFolder<D: Disk> {
             try disk.rename(source, to: target)
             if spare != nil { spares.removeLast() }
             if unfinished != nil { preparing = nil }
-            if !isPlanted(.doesNotSyncFolder) { try disk.syncDirectory(directory) }
-            return Segment(
+            let segment = Segment(
                 sequence: batch.sequence, file: DiskFile(number: opened.number, path: target),
                 size: batch.capacity, base: batch.base)
+            if isPlanted(.doesNotSyncFolder) { return segment }
+            try disk.syncDirectory(directory)
+            return segment
         } catch {
             if let file {
                 disk.close(file)

@@ -17,7 +17,8 @@ extension WriteAheadLog {
             for _ in 0..<kept {
                 // Durable one by one, so that a crash cannot leave a gap.
                 try folder.recycle(segments.removeFirst())
-                if !isPlanted(.recyclesUnsynced) { try folder.disk.syncDirectory(folder.directory) }
+                if isPlanted(.recyclesUnsynced) { continue }
+                try folder.disk.syncDirectory(folder.directory)
             }
         } catch {
             throw failed(error)
@@ -46,7 +47,10 @@ extension WriteAheadLog {
             node: identity.node,
             group: identity.group, base: snapshot, startsAnew: true, previous: 0, previousEnd: 0)
         var batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
-        if !isPlanted(.leavesHardStateBehind) { batch.append(hardState: state) }
+        batch.append(hardState: state)
+        if isPlanted(.leavesHardStateBehind) {
+            batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
+        }
         batch.close()
         do {
             let segment = try folder.put(batch)

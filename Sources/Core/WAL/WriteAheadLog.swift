@@ -170,15 +170,18 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             } else {
                 let file = segments[segments.count - 1].file
                 try folder.disk.write(tail.bytes, to: file, at: tail.offset)
-                let isSmall = tail.bytes.count <= SegmentHeader.byteCount
-                let skips = isPlanted(.doesNotSync) || (isPlanted(.doesNotSyncHardState) && isSmall)
-                if !skips { try folder.disk.sync(file) }
+                if isPlanted(.doesNotSync) { return tail.becameDurable() }
+                if isPlanted(.doesNotSyncHardState), tail.bytes.count <= SegmentHeader.byteCount {
+                    return tail.becameDurable()
+                }
+                try folder.disk.sync(file)
             }
             tail.becameDurable()
         } catch {
-            let isSync = error.operation == .sync && unwritten.isEmpty && !tail.isNew
-            guard isSync, isPlanted(.believesFailedSync) else { throw failed(error) }
-            tail.becameDurable()
+            if isPlanted(.believesFailedSync), error.operation == .sync, unwritten.isEmpty, !tail.isNew {
+                return tail.becameDurable()
+            }
+            throw failed(error)
         }
     }
 
@@ -198,7 +201,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         try checkUsable()
         do {
             let isReady = try folder.prepareSlice()
-            if isReady && !isPlanted(.staysShortOfSpace) { isShortOfSpace = false }
+            if isPlanted(.staysShortOfSpace) { return !isReady }
+            if isReady { isShortOfSpace = false }
             return !isReady
         } catch {
             if error.isNoSpace { try? folder.abandonPreparing() }
@@ -212,10 +216,10 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
 
     private mutating func rollOver(needing size: Int) {
         tail.close()
+        var end = tail.end
+        if isPlanted(.wrongEndOfSegment) { end = tail.offset }
         let next = Self.successor(
-            of: tail.sequence, end: isPlanted(.wrongEndOfSegment) ? tail.offset : tail.end,
-            chain: tail.chain, view: view, needing: size,
-            identity: identity,
+            of: tail.sequence, end: end, chain: tail.chain, view: view, needing: size, identity: identity,
             limits: limits)
         if !tail.bytes.isEmpty { unwritten.append(tail) }
         tail = next
@@ -232,7 +236,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         let least = SegmentHeader.byteCount + RecordHeader.recordBytes(payload: 8) + size
         let capacity = max(limits.segmentBytes, aligned(least, to: SegmentHeader.byteCount))
         var batch = Batch(header, capacity: capacity, identity: identity)
-        if let state = view.hardState, !isPlanted(.leavesHardStateBehind) { batch.append(hardState: state) }
+        if isPlanted(.leavesHardStateBehind) { return batch }
+        if let state = view.hardState { batch.append(hardState: state) }
         return batch
     }
 
@@ -251,7 +256,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 
     mutating func spareWasRecycled() {
-        if !folder.spares.isEmpty && !isPlanted(.staysShortOfSpace) { isShortOfSpace = false }
+        if isPlanted(.staysShortOfSpace) { return }
+        if !folder.spares.isEmpty { isShortOfSpace = false }
     }
 }
 

@@ -178,7 +178,8 @@ extension WatchTable {
         let left = Set(slow)
         audiences[Int(number)].synced.removeAll { left.contains($0) }
         for slot in slow {
-            watchers[Int(slot)].next = isPlanted(.watchLosesWhenSlow) ? revision.next : revision
+            watchers[Int(slot)].next = revision
+            if isPlanted(.watchLosesWhenSlow) { watchers[Int(slot)].next = revision.next }
             watchers[Int(slot)].done = 0
             watchers[Int(slot)].state = .own
             behind += 1

@@ -24,7 +24,8 @@ extension WatchTable {
         switch request.start {
         case .now, .snapshot: watcher.next = keyspace.revision.next
         case .from(let revision):
-            watcher.next = isPlanted(.watchResumesEarly) ? revision.previous : revision
+            watcher.next = revision
+            if isPlanted(.watchResumesEarly) { watcher.next = revision.previous }
         }
         let slot: UInt32
         if let used = free.popLast() {

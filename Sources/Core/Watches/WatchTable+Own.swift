@@ -185,7 +185,8 @@ extension WatchTable {
             places.lowerBound + watcher.done..<places.upperBound, audience.filter, keyspace, &selection)
         slice.changes -= end - places.lowerBound - watcher.done
         let isLast = end == places.upperBound
-        selection.more = !isLast && !isPlanted(.watchSplitsRevision)
+        selection.more = !isLast
+        if isPlanted(.watchSplitsRevision) { selection.more = false }
         var bytes: [UInt8] = []
         if !selection.hits.isEmpty {
             bytes = write(selection, revision, audience.filter, keyspace)

@@ -81,7 +81,8 @@ struct Route {
 
     /// Where to connect; nil if that is what the URL says, which costs libcurl less.
     var address: String? {
-        guard isKnown, addresses[current] != place, !isPlanted(.transportLooksUp) else { return nil }
+        if isPlanted(.transportLooksUp) { return nil }
+        guard isKnown, addresses[current] != place else { return nil }
         return addresses[current]
     }
 
@@ -110,7 +111,8 @@ struct Motion {
     /// Takes in a look, which gives a number that changes while the transfer moves; true if it has stood
     /// still for `limit`.
     mutating func hasStopped(_ look: Int64, for limit: Instant.Span, at now: Instant) -> Bool {
-        if let last, last != look, !isPlanted(.endsMovingBatch) { since = now }
+        if isPlanted(.endsMovingBatch) { last = look }
+        if let last, last != look { since = now }
         last = look
         return now - since >= limit
     }

@@ -9,7 +9,8 @@ public enum Clock {
     /// The monotonic clock: it never goes back, and it counts the time in which the machine is suspended.
     /// What is held elsewhere runs out meanwhile.
     public static func now() -> Instant {
-        Instant(nanoseconds: read(isPlanted(.sleepDoesNotCount) ? CLOCK_MONOTONIC : CLOCK_BOOTTIME))
+        if isPlanted(.sleepDoesNotCount) { return Instant(nanoseconds: read(CLOCK_MONOTONIC)) }
+        return Instant(nanoseconds: read(CLOCK_BOOTTIME))
     }
 
     /// How long to wait at a stretch, in nanoseconds. The kernel's own timeouts don't count the time in which

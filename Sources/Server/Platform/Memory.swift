@@ -81,7 +81,10 @@ public enum Memory {
 
     /// Gives what was freed back to the kernel. Takes milliseconds for each 100 MB, in which other threads
     /// may have to wait for memory.
-    public static func trim() { if !isPlanted(.keepsFreedMemory) { parley_trim_memory() } }
+    public static func trim() {
+        if isPlanted(.keepsFreedMemory) { return }
+        parley_trim_memory()
+    }
 
     /// The beginning of a small file of the kernel's; nil if there is none.
     private static func contents(of path: String) -> String? {

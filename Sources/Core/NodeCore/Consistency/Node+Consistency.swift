@@ -191,9 +191,9 @@ extension Node {
     /// The replica has reached the index that it was to freeze at.
     mutating func hash(_ keyspace: Keyspace) {
         // The round may have been replaced later in the same turn.
-        guard consistency.status != nil,
-            keyspace.appliedIndex == consistency.round.index || isPlanted(.freezesAtEndOfTurn)
-        else { return }
+        var isAtRoundIndex = keyspace.appliedIndex == consistency.round.index
+        if isPlanted(.freezesAtEndOfTurn) { isAtRoundIndex = true }
+        guard consistency.status != nil, isAtRoundIndex else { return }
         consistency.status = .hashing
         pending.append(.consistency(.hash(keyspace, consistency.round)))
     }

@@ -137,7 +137,8 @@ struct CheckpointContents: Sendable {
             guard try unsafe reader.varint() == UInt64(rowCount) else { throw .malformed }
         }
         let told = try unsafe reader.fixed(UInt64.self)
-        guard told == file || isPlanted(.checkpointUnchecked) else { throw .malformed }
+        if isPlanted(.checkpointUnchecked) { return }
+        guard told == file else { throw .malformed }
     }
 
     // MARK: The state
@@ -155,7 +156,8 @@ struct CheckpointContents: Sendable {
         keyspace.revision = header.revision
         if isPlanted(.revisionGoesBack) { keyspace.revision = Revision(times.last?.revision ?? 1) }
         keyspace.compactRevision = header.compactRevision
-        keyspace.appliedIndex = isPlanted(.appliedIndexAhead) ? header.index.next : header.index
+        keyspace.appliedIndex = header.index
+        if isPlanted(.appliedIndexAhead) { keyspace.appliedIndex = header.index.next }
         keyspace.appliedTerm = header.term
         keyspace.lastTime = header.lastTime
         keyspace.logicalBytes = logicalBytes

@@ -71,9 +71,8 @@ public struct CheckpointInspector: Sendable {
 
     private mutating func endBlock() throws(CheckpointError) {
         isInBlock = false
-        guard checksum == stored || isPlanted(.checkpointUnchecked) else {
-            throw .corrupt(offset: blockOffset, reason: "checksum")
-        }
+        if isPlanted(.checkpointUnchecked) { return }
+        guard checksum == stored else { throw .corrupt(offset: blockOffset, reason: "checksum") }
     }
 
     private static func number(_ bytes: ArraySlice<UInt8>) -> UInt32 {

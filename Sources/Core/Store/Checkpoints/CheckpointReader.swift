@@ -67,11 +67,10 @@ public struct CheckpointReader: Sendable {
                 let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[start..<(start + length)])
                 let stored = unsafe bytes.loadUnaligned(fromByteOffset: place + 8, as: UInt32.self)
                 let file = chain.file.value
-                let isWhole =
+                var isWhole =
                     unsafe chain.add(frame: frame, payload: payload) == UInt32(littleEndian: stored)
-                guard isWhole || isPlanted(.checkpointUnchecked) else {
-                    throw .corrupt(offset: offset, reason: "checksum")
-                }
+                if isPlanted(.checkpointUnchecked) { isWhole = true }
+                guard isWhole else { throw .corrupt(offset: offset, reason: "checksum") }
                 guard unsafe frame[5] == 0, unsafe frame[6] == 0, unsafe frame[7] == 0,
                     let kind = unsafe CheckpointFormat.Kind(rawValue: frame[4]), follows(kind)
                 else { throw .corrupt(offset: offset, reason: "kind of block") }

@@ -145,7 +145,8 @@ extension Keyspace {
 
     /// Notes that a value was written, and what it took the place of, the reference to which is taken over.
     mutating func remember(written record: Unmanaged<Record>, over old: Unmanaged<Record>?) {
-        guard backlog.isEmpty || isPlanted(.writeOvertakesBacklog) else {
+        if isPlanted(.writeOvertakesBacklog) { return unsafe enter(written: record, over: old, at: lastTime) }
+        guard backlog.isEmpty else {
             let (row, old) = unsafe (Row(record), old.map { unsafe Row($0.takeRetainedValue()) })
             return backlog.append(.written(row, over: old), at: lastTime)
         }
@@ -202,7 +203,8 @@ extension Keyspace {
     }
 
     private func entersAtOnce(_ count: Int) -> Bool {
-        backlog.isEmpty && (count <= limits.deletionsAtOnce || isPlanted(.historyInOneTurn))
+        if isPlanted(.historyInOneTurn) { return backlog.isEmpty }
+        return backlog.isEmpty && count <= limits.deletionsAtOnce
     }
 
     private mutating func enter(rewritten records: DeletedRecords, as rows: [Row], at time: WallTime) {

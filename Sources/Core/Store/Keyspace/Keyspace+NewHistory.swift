@@ -51,13 +51,18 @@ extension Keyspace {
     /// - Parameter maxLevel: the highest level that the new cluster may use. Without identities, counters
     ///   can only move by a fixed gap.
     public mutating func beginNewHistory(maxLevel: FormatLevel = .newest) {
-        dropHistory()
-        if !isPlanted(.newClusterKeepsMembers) { forgetMembers() }
+        dropOldClusterState()
         guard max(maxLevel, agreedLevel) >= .historyIdentity else {
             return advanceCounters { $0 + Self.countersBetweenHistories }
         }
         _ = agree(on: .historyIdentity)
         setHistory(HistoryStamp(origin: max(1, digest)))
+    }
+
+    private mutating func dropOldClusterState() {
+        dropHistory()
+        if isPlanted(.newClusterKeepsMembers) { return }
+        forgetMembers()
     }
 
     /// The revision at which this history began if it was restored, else zero. Smaller ones are those of

@@ -75,15 +75,17 @@ extension Keyspace {
 
     private func choose(_ transaction: Transaction, at place: [Int], _ choice: inout Choice) -> Choice.Result
     {
-        let failed = transaction.conditions.indices.compactMap { index in
-            isPlanted(.ignoresFailedConditions) || (isPlanted(.looksAtFirstCondition) && index > 0)
-                ? nil : failure(of: transaction.conditions[index], at: index)
+        let failed = transaction.conditions.indices.compactMap { index -> FailedCondition? in
+            if isPlanted(.ignoresFailedConditions) { return nil }
+            if isPlanted(.looksAtFirstCondition), index > 0 { return nil }
+            return failure(of: transaction.conditions[index], at: index)
         }
         let branch = failed.isEmpty ? transaction.then : transaction.otherwise ?? []
         var nodes: [Choice.Result] = []
         for (index, step) in branch.enumerated() {
             if case .transaction(let nested) = step {
-                let state = isPlanted(.nestedConditionsSeeWrites) ? after(choice.steps) : self
+                var state = self
+                if isPlanted(.nestedConditionsSeeWrites) { state = after(choice.steps) }
                 nodes.append(state.choose(nested, at: place + [index], &choice))
             } else {
                 nodes.append(.step(choice.steps.count))
@@ -117,9 +119,8 @@ extension Keyspace {
         let holds: Bool
         switch condition {
         case .value(_, let comparison, let value):
-            holds =
-                row.map { comparison.holds([UInt8]($0.value), value) }
-                ?? (isPlanted(.absentValueDiffers) && comparison == .notEqual)
+            if isPlanted(.absentValueDiffers), row == nil, comparison == .notEqual { return nil }
+            holds = row.map { comparison.holds([UInt8]($0.value), value) } ?? false
         case .revision(_, let comparison, let number):
             found = row?.modRevision.rawValue ?? 0
             holds = comparison.holds(found ?? 0, number)
@@ -169,11 +170,11 @@ extension Keyspace {
         var scratch = self
         var hasWritten = false
         var isChanged = false
-        let needsCopy = steps.contains { step in
+        var needsCopy = steps.contains { step in
             if step.written != nil { hasWritten = true }
             return hasWritten && step.written == nil && !step.isAboutQueue
-                && !isPlanted(.readsMissOwnWrites)
         }
+        if isPlanted(.readsMissOwnWrites) { needsCopy = false }
         var left = Transaction.readBytes
         for place in steps.indices {
             switch steps[place] {
@@ -207,7 +208,8 @@ extension Keyspace {
                 results[place] = .wrote(lost.carryOut(steps[place], base: base, &isChanged))
                 continue
             }
-            let base = isPlanted(.splitsTransaction) ? revision : base
+            var base = base
+            if isPlanted(.splitsTransaction) { base = revision }
             results[place] = .wrote(carryOut(steps[place], base: base, &isChanged))
         }
         carryOutQueues(steps, into: &results)

@@ -134,12 +134,10 @@ extension Keyspace {
         let row = RowKey(once: once.key, principal)
         if let known = coordination.value(row, as: OnceRow.self) {
             guard let outcome = known.outcome else { return .refused(.cancelled) }
-            if isPlanted(.carriesOutRepeats) || isPlanted(.repeatWaitsAgain) && outcome.isWaiting {
-                return nil
-            }
-            guard known.fingerprint == once.fingerprint || isPlanted(.ignoresFingerprint) else {
-                return .refused(.keyReused)
-            }
+            if isPlanted(.carriesOutRepeats) { return nil }
+            if isPlanted(.repeatWaitsAgain), outcome.isWaiting { return nil }
+            if isPlanted(.ignoresFingerprint) { return .replayed(outcome, original: known.request) }
+            guard known.fingerprint == once.fingerprint else { return .refused(.keyReused) }
             return .replayed(outcome, original: known.request)
         }
         if coordination.wasEvicted(row) { return .refused(.coordination(.outcomeEvicted)) }
@@ -171,7 +169,8 @@ extension Keyspace {
         case .id(let id):
             coordination.setOutcome(RowKey(cancelled: id), nil)
             coordination.remember(RowKey(cancelled: id))
-            coordination.outcomes.hasCancelled = !isPlanted(.cancelDoesNotStick)
+            coordination.outcomes.hasCancelled = true
+            if isPlanted(.cancelDoesNotStick) { coordination.outcomes.hasCancelled = false }
         case .key(let key, let principal):
             let row = RowKey(once: key, principal)
             coordination.setOutcome(row, OnceRow(OnceKey(key: key, fingerprint: 0), .none, in: self, nil))
@@ -301,9 +300,10 @@ extension Coordination {
         taskCounts = value(RowKey(.taskCounts)) ?? TaskCounts()
         areTaskCountsNew = false
         outcomes.count = count(RowKey(.outcomeAge))
-        let hasCancelled = first(RowKey(.cancelled)) != nil || first(EvictedKeys.cancellations) != nil
-        outcomes.hasCancelled = hasCancelled && !isPlanted(.restoreForgetsCancelled)
-        outcomes.waiting = isPlanted(.restoreForgetsWaitingKeys) ? 0 : count(RowKey(.waitingOutcome))
+        outcomes.hasCancelled = first(RowKey(.cancelled)) != nil || first(EvictedKeys.cancellations) != nil
+        if isPlanted(.restoreForgetsCancelled) { outcomes.hasCancelled = false }
+        outcomes.waiting = count(RowKey(.waitingOutcome))
+        if isPlanted(.restoreForgetsWaitingKeys) { outcomes.waiting = 0 }
         outcomes.bytes = 0
         for kind in [RowKind.outcome, .cancelled] {
             forEach(RowKey(kind)) { key, value in

@@ -23,7 +23,8 @@ extension Row {
 extension NativeAPI {
     /// Whether a part of a list is to be made elsewhere. `rows` are what it shows.
     func takesLong(_ rows: some Sequence<Row>, withValues: Bool = true, _ context: AnswerContext) -> Bool {
-        guard !context.mayTakeLong, !isPlanted(.listsInOneTurn) else { return false }
+        if isPlanted(.listsInOneTurn) { return false }
+        guard !context.mayTakeLong else { return false }
         var bytes = 0
         for row in rows {
             bytes += row.responseBytes(withValue: withValues)
