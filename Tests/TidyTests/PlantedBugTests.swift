@@ -19,7 +19,7 @@ import Testing
         expectNone(
             files.flatMap { file in
                 file.lines.enumerated().filter { !Self.conforms($0.element) }.map {
-                    "\(file.path):\($0.offset + 1): write `if isPlanted(.bug) { ... }` as a separate statement"
+                    "\(file.path):\($0.offset + 1): write `if isPlanted(.bug) { ... }` on its own line"
                 }
             })
     }
