@@ -1,0 +1,221 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+/// Applies commands and writes down their bytes and those of their outcomes.
+private struct Transcript {
+    var store = TimedStore()
+    var lines: [String] = []
+
+    @discardableResult mutating func record(_ name: String, _ operation: Operation) -> Outcome {
+        guard case .coordinate(let command) = operation else { preconditionFailure("\(operation)") }
+        let bytes = encoded(command)
+        #expect(decoded(bytes) == command, "\(name)")
+        let space = operation.needsRoom ? "space" : store.keyspace.usesReserve(operation) ? "reserve" : "free"
+        let outcome = store.apply(operation)
+        lines.append("\(name): \(space), \(operation.storedBytes) bytes, mutants \(mutantDigest(bytes))")
+        append(">", bytes)
+        append("<", encoded(outcome))
+        return outcome
+    }
+
+    private mutating func append(_ mark: String, _ bytes: [UInt8]) {
+        for start in stride(from: 0, to: bytes.count, by: 48) {
+            let digits = bytes[start...].prefix(48).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }
+            lines.append("\(mark) \(digits.joined())")
+        }
+    }
+
+    /// A hash of which damaged copies of a command are accepted, and as what.
+    private func mutantDigest(_ bytes: [UInt8]) -> String {
+        var mutants = bytes.indices.map { Array(bytes[..<$0]) }
+        // The first byte selects the family, and the other families have tests of their own.
+        for index in bytes.indices.dropFirst() {
+            for value: UInt8 in [0, 1, 2, 3, 4, 7, 9, 0x61, 0x7f, 0x80, 0xff] {
+                var mutant = bytes
+                mutant[index] = value
+                mutants.append(mutant)
+            }
+        }
+        return String(fnv1a(mutants.flatMap { decoded($0).map { encoded($0) } ?? [0] }), radix: 16)
+    }
+
+    func expect(_ golden: String, sourceLocation: SourceLocation = #_sourceLocation) {
+        #expect(lines == golden.split(separator: "\n").map(String.init), sourceLocation: sourceLocation)
+    }
+}
+
+private func encoded(_ value: some Coded) -> [UInt8] {
+    var writer = ByteWriter()
+    value.encode(into: &writer)
+    return writer.take()
+}
+
+private func encoded(_ command: CoordinationCommand) -> [UInt8] {
+    var writer = ByteWriter()
+    command.encode(into: &writer)
+    return writer.take()
+}
+
+private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
+    var reader = ByteReader(bytes)
+    guard let command = try? CoordinationCommand(reading: &reader), (try? reader.expectEnd()) != nil
+    else { return nil }
+    return command
+}
+
+/// Logs and checkpoints hold these bytes, so a difference here breaks upgrades. Never update the expected
+/// text to make a test pass.
+@Suite struct ActionEncodingTests {
+    @Test func `lease actions keep their bytes`() {
+        var log = Transcript()
+        let terms = LeaseTerms(id: "L", timeToLive: 5_000, end: .release, lockDelay: 7, name: "n", meta: "m")
+        log.record("grant", .coordinate(.lease(.grant(terms))))
+        log.record("grant again", .coordinate(.lease(.grant(terms))))
+        log.record("grant without id", .coordinate(.lease(.grant(LeaseTerms(timeToLive: 1)))))
+        log.record("renew", .coordinate(.lease(.renew(id: "L", timeToLive: nil))))
+        log.record("renew with ttl", .coordinate(.lease(.renew(id: "L", timeToLive: 9))))
+        log.record("revoke", .coordinate(.lease(.revoke(id: "L"))))
+        log.record("revoke again", .coordinate(.lease(.revoke(id: "L"))))
+        log.expect(GoldenTranscripts.leases)
+    }
+
+    @Test func `lock actions keep their bytes`() {
+        var log = Transcript()
+        let (lock, election) = (SeatName(.lock, "k"), SeatName(.election, "e"))
+        func acquire(_ name: String, _ request: SeatRequest) -> UInt64 {
+            let outcome = log.record(name, .coordinate(.seat(.acquire(request))))
+            return if case .coordinated(.seat(.granted(let grant))) = outcome { grant.token } else { 0 }
+        }
+        let token = acquire("acquire", SeatRequest(lock, owner: "a", mode: .read))
+        _ = acquire("acquire held", SeatRequest(lock, owner: "b"))
+        _ = acquire("acquire and wait", SeatRequest(lock, owner: "b", wait: 50))
+        _ = acquire("acquire without lease", SeatRequest(lock, lease: "L"))
+        log.record("renew", .coordinate(.seat(.renew(lock, token: token))))
+        log.record("release", .coordinate(.seat(.release(lock, token: token))))
+        log.record("renew released", .coordinate(.seat(.renew(lock, token: token))))
+        log.record("break", .coordinate(.seat(.clear(lock))))
+        let leader = acquire("campaign", SeatRequest(election, owner: "c", priority: 3, value: "v"))
+        log.record("proclaim", .coordinate(.seat(.proclaim(election, token: leader, value: "w"))))
+        log.record("put semaphore", .coordinate(.seat(.configure("s", permits: 3))))
+        _ = acquire("acquire too many", SeatRequest(SeatName(.semaphore, "s"), permits: 4))
+        log.expect(GoldenTranscripts.locks)
+    }
+
+    @Test func `task actions keep their bytes`() throws {
+        var log = Transcript()
+        var task = NewTask(kind: "a", payload: [1, 2])
+        (task.labels, task.priority, task.dedupe) = (["x"], 2, "d")
+        let plain = NewTask(kind: "b")
+        let batch = try TaskBatch([.init(plain), .init(plain), .init(plain), .init(plain, after: [0])])
+        log.record(
+            "register",
+            .coordinate(.task(.register(worker: "w", timeToLive: 900, capacity: 9, labels: ["x", "y"]))))
+        log.record("add", .coordinate(.task(.add(task))))
+        log.record("add again", .coordinate(.task(.add(task))))
+        log.record("add many", .coordinate(.task(.addMany(batch))))
+        let outcome = log.record(
+            "claim", .coordinate(.task(.claim(worker: "w", kinds: ["a", "b"], maximum: 4))))
+        guard case .coordinated(.task(.claimed(let tasks))) = outcome, tasks.count == 4 else {
+            Issue.record("\(outcome)")
+            return
+        }
+        let (id, token) = (tasks[0].id, tasks[0].token)
+        log.record("heartbeat", .coordinate(.task(.heartbeat(id, token: token))))
+        log.record("progress", .coordinate(.task(.progress(id, token: token, [3]))))
+        log.record("complete", .coordinate(.task(.complete(id, token: token, result: [4]))))
+        log.record("heartbeat too late", .coordinate(.task(.heartbeat(id, token: token))))
+        log.record(
+            "fail",
+            .coordinate(.task(.fail(tasks[1].id, token: tasks[1].token, reason: [5], isFinal: false))))
+        log.record("release", .coordinate(.task(.release(tasks[2].id, token: tasks[2].token))))
+        log.record("cancel", .coordinate(.task(.cancel(tasks[2].id))))
+        log.record("cancel completed", .coordinate(.task(.cancel(id))))
+        log.record("remove worker", .coordinate(.task(.remove(worker: "w"))))
+        let plan = SchedulePlan(try Cron("*/5 * * * *"), plain, skipsOverlap: true)
+        log.record("put schedule", .coordinate(.task(.schedule("s", plan))))
+        log.record("delete schedule", .coordinate(.task(.unschedule("s"))))
+        log.record("delete schedule again", .coordinate(.task(.unschedule("s"))))
+        log.expect(GoldenTranscripts.tasks)
+    }
+
+    @Test func `job actions keep their bytes`() {
+        var log = Transcript()
+        let begun = log.record("begin", .coordinate(.job(.begin(NewJob(.list([[1], [2], [3]]))))))
+        guard case .coordinated(.job(.begun(let id, _))) = begun else {
+            Issue.record("\(begun)")
+            return
+        }
+        let tokens: [UInt64] = (0..<3).map { _ in
+            let outcome = log.record("claim", .coordinate(.job(.claim(id, worker: "w"))))
+            return if case .coordinated(.job(.claimed(let part?))) = outcome { part.token } else { 0 }
+        }
+        log.record("claim nothing", .coordinate(.job(.claim(id, worker: "w"))))
+        log.record("heartbeat", .coordinate(.job(.heartbeat(id, part: 0, token: tokens[0]))))
+        log.record("complete", .coordinate(.job(.complete(id, part: 0, token: tokens[0], .number, [0x31]))))
+        log.record(
+            "fail", .coordinate(.job(.fail(id, part: 1, token: tokens[1], reason: [5], isFinal: false))))
+        log.record("release", .coordinate(.job(.release(id, part: 2, token: tokens[2]))))
+        log.record("release again", .coordinate(.job(.release(id, part: 2, token: tokens[2]))))
+        log.record("cancel", .coordinate(.job(.cancel(id))))
+        log.expect(GoldenTranscripts.jobs)
+    }
+
+    @Test func `participant actions keep their bytes`() {
+        var log = Transcript()
+        var letter = LoggedLetter(
+            to: [.init(inbox: "p", isNode: false), .init(inbox: "q", isNode: false)], sender: "s",
+            channel: "c", body: [1], timeToLive: 800)
+        letter.context = [2]
+        log.record(
+            "register",
+            .coordinate(.participant(.register(name: "p", home: "n1", moves: true, timeToLive: 9))))
+        log.record("send", .coordinate(.participant(.send(letter))))
+        log.record("acknowledge", .coordinate(.participant(.take(inbox: "p", [1, 2, 3, 4]))))
+        log.record("remove", .coordinate(.participant(.remove(name: "p"))))
+        log.record("send to nobody", .coordinate(.participant(.send(letter))))
+        log.expect(GoldenTranscripts.participants)
+    }
+
+    @Test func `a field is decoded up to its limit and no further`() {
+        func check(_ limit: Int, line: Int = #line, _ make: (Int) -> Operation) {
+            for value in [limit, limit + 1] {
+                guard case .coordinate(let command) = make(value) else { preconditionFailure() }
+                #expect((decoded(encoded(command)) != nil) == (value == limit), "line \(line): \(value)")
+            }
+        }
+        func bytes(_ count: Int) -> [UInt8] { Array(repeating: 0x61, count: count) }
+        func text(_ count: Int) -> String { String(repeating: "a", count: count) }
+        func names(_ count: Int) -> [String] { (0..<count).map { "n\(100_000 + $0)" } }
+        let (election, task, job) = (SeatName(.election, "e"), TaskID(1), JobID(1))
+        check(Limits.seatValueBytes) { .coordinate(.seat(.proclaim(election, token: 1, value: text($0)))) }
+        check(Int(Limits.seatPermits)) { .coordinate(.seat(.configure("s", permits: UInt64($0)))) }
+        check(Limits.nameBytes) { .coordinate(.seat(.configure(text($0), permits: 1))) }
+        check(Limits.taskKinds) { .coordinate(.task(.claim(worker: "w", kinds: names($0), maximum: 1))) }
+        check(Limits.taskClaims) { .coordinate(.task(.claim(worker: "w", kinds: [], maximum: $0))) }
+        check(Limits.taskNoteBytes) { .coordinate(.task(.progress(task, token: 1, bytes($0)))) }
+        check(Limits.taskResultBytes) { .coordinate(.task(.complete(task, token: 1, result: bytes($0)))) }
+        check(Limits.taskNoteBytes) {
+            .coordinate(.task(.fail(task, token: 1, reason: bytes($0), isFinal: true)))
+        }
+        check(Int(Limits.queueMilliseconds)) {
+            .coordinate(.task(.register(worker: "w", timeToLive: Int64($0), capacity: 1, labels: [])))
+        }
+        check(Limits.workerCapacity) {
+            .coordinate(.task(.register(worker: "w", timeToLive: 1, capacity: $0, labels: [])))
+        }
+        check(Limits.taskLabels) {
+            .coordinate(.task(.register(worker: "w", timeToLive: 1, capacity: 1, labels: names($0))))
+        }
+        check(Limits.partResultBytes) {
+            .coordinate(.job(.complete(job, part: 0, token: 1, .text, bytes($0))))
+        }
+        check(Limits.taskNoteBytes) {
+            .coordinate(.job(.fail(job, part: 0, token: 1, reason: bytes($0), isFinal: true)))
+        }
+        check(Limits.inboxMessages) {
+            .coordinate(.participant(.take(inbox: "p", Array(repeating: 1, count: $0))))
+        }
+    }
+}
