@@ -252,9 +252,10 @@ extension Coordination {
             var member = member
             if isPlanted(.breakTellsNobody) {
                 disarm(member.timer)
-            } else {
-                settle(&member, .broken(broken))
+                remove(member, of: barrier, generation)
+                continue
             }
+            settle(&member, .broken(broken))
             remove(member, of: barrier, generation)
         }
     }

@@ -122,7 +122,8 @@ extension Coordination {
                 news.append(.changed(row))
             }
             if member.timer != 0, sharing.hasToGiveUp[index] || !revoking[index] {
-                if !isPlanted(.revocationGoesOn) { disarm(member.timer) }
+                if isPlanted(.revocationGoesOn) { member.timer = 0 }
+                disarm(member.timer)
                 member.timer = 0
             }
             if sharing.hasToGiveUp[index] {
@@ -165,7 +166,9 @@ private struct Sharing {
     /// A partition is to be with a member: it is given to it now, or as soon as its owner has given it up.
     mutating func give(_ partition: Int, to member: Int, _ generation: UInt64) {
         let number = members[member].number
-        guard let owner = indexes[places[partition].owner], !isPlanted(.movesWithoutWaiting) else {
+        var current = indexes[places[partition].owner]
+        if isPlanted(.movesWithoutWaiting) { current = nil }
+        guard let owner = current else {
             places[partition] = PartitionPlace(owner: number, next: 0, token: generation)
             hasChanged[member] = true
             return

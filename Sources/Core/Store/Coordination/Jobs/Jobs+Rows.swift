@@ -124,9 +124,11 @@ extension Coordination {
             job.next += 1
         } else if let returned = first(.returnedParts(job.id))?.key {
             place = UInt32(returned.lastNumber)
-            if !isPlanted(.partStaysOpen) {
-                remove(returned)
-                job.returned -= 1
+            remove(returned)
+            job.returned -= 1
+            if isPlanted(.partStaysOpen) {
+                set(returned)
+                job.returned += 1
             }
         } else if let straggler = straggler(of: job, for: worker) {
             place = UInt32(straggler.lastNumber)

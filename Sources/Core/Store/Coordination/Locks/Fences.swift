@@ -41,8 +41,8 @@ extension Keyspace {
 
     /// The refusal of a command with these fences; nil if all their tokens are current.
     func refusal(of fences: [Fence]) -> Refusal? {
-        for fence in isPlanted(.looksAtFirstFence) ? Array(fences.prefix(1)) : fences
-        where !isCurrent(fence) {
+        if isPlanted(.looksAtFirstFence), fences.count > 1 { return refusal(of: [fences[0]]) }
+        for fence in fences where !isCurrent(fence) {
             return .fenceStale(fence, current: currentToken(of: fence.seat))
         }
         return nil

@@ -75,10 +75,10 @@ extension Coordination {
     /// The message that a receipt entitles to; nil if it does not any more.
     func message(_ receipt: Receipt, in queue: Queue) -> QueuedMessage? {
         guard let message = message(receipt.message, in: queue),
-            case .inFlight(let number, _, _, _) = message.state,
-            number == receipt.number || isPlanted(.oldReceiptCounts)
+            case .inFlight(let number, _, _, _) = message.state
         else { return nil }
-        return message
+        if isPlanted(.oldReceiptCounts) { return message }
+        return number == receipt.number ? message : nil
     }
 
     // MARK: - Messages
@@ -115,8 +115,9 @@ extension Coordination {
     private mutating func displace(_ number: UInt64, _ message: QueuedMessage, in queue: inout Queue) {
         switch message.state {
         case .ready:
-            if !isPlanted(.handsOutTwice) { remove(.ready(queue, number, message)) }
             queue.ready -= 1
+            if isPlanted(.handsOutTwice) { break }
+            remove(.ready(queue, number, message))
         case .delayed(let timer):
             disarm(timer)
             queue.delayed -= 1
@@ -153,10 +154,9 @@ extension Coordination {
             displace(number, message, in: &queue)
             message.attempts = message.attempts == .max ? .max : message.attempts + 1
             let receipt = Receipt(message: number, number: nextNumber())
-            let timer = arm(
-                .queue(.message(batch: queue.batch, number: number)),
-                milliseconds: (visibility ?? queue.settings.visibility)
-                    / (isPlanted(.halvesVisibility) ? 2 : 1))
+            var milliseconds = visibility ?? queue.settings.visibility
+            if isPlanted(.halvesVisibility) { milliseconds /= 2 }
+            let timer = arm(.queue(.message(batch: queue.batch, number: number)), milliseconds: milliseconds)
             message.state = .inFlight(receipt: receipt.number, timer: timer, request: id, consumer: consumer)
             queue.inFlight += 1
             set(.handout(id, queue.batch, number))
@@ -202,8 +202,8 @@ extension Coordination {
         queue.dead += 1
         let body = bytes(.body(queue, number)) ?? []
         erase(number, message, from: &queue)
-        guard let name = queue.settings.deadLetter, !isPlanted(.buriesNowhere) else {
-            if isPlanted(.buriesNowhere) { return }
+        if isPlanted(.buriesNowhere) { return }
+        guard let name = queue.settings.deadLetter else {
             queue.dropped += 1
             return
         }

@@ -53,10 +53,12 @@ extension Coordination {
                 guard var task = task(TaskID(key.lastNumber)),
                     case .waiting(let timer, let blockers) = task.standing, blockers > 0
                 else { continue }
+                var isLastBlocker = blockers == 1
+                if isPlanted(.startsAfterFirst) { isLastBlocker = true }
                 if !succeeded {
                     end(&task, .failed(.dependency(id)), .dependencyFailed, at: time)
                     work.append((task.id, false))
-                } else if blockers == 1 || isPlanted(.startsAfterFirst), timer == 0 {
+                } else if isLastBlocker, timer == 0 {
                     task.standing = .waiting(timer: 0, blockers: 0)
                     move(&task, to: .ready, .due)
                 } else {

@@ -128,8 +128,9 @@ extension Coordination {
             guard blockers > 0 else { return nil }
             for other in task.after { remove(.dependents(other).followed(by: task.id.number)) }
         case .ready: remove(.ready(task))
-        case .claimed(let claim):
-            if !isPlanted(.oldClaimEndsNew) { disarm(claim.timer) }
+        case .claimed(var claim):
+            if isPlanted(.oldClaimEndsNew) { claim.timer = 0 }
+            disarm(claim.timer)
             leave(claim.request, task.id)
             if claim.isRegistered {
                 remove(RowKey(.workerClaim, claim.worker, task.id.number))
@@ -301,14 +302,17 @@ extension Coordination {
     /// Begins the time of a claim anew; returns when it ends.
     mutating func prolong(_ task: inout TaskRecord, at time: WallTime) -> WallTime? {
         guard case .claimed(var claim) = task.standing else { return nil }
-        if !isPlanted(.heartbeatKeepsTimer) {
-            disarm(claim.timer)
-            claim.timer = arm(.task(.claim(task.id.number)), milliseconds: task.timeout)
-        }
+        restartTimer(of: &claim, on: task)
         claim.deadline = WallTime(milliseconds: time.milliseconds + task.timeout)
         task.standing = .claimed(claim)
         set(.task(task.id), task)
         return claim.deadline
+    }
+
+    private mutating func restartTimer(of claim: inout TaskClaim, on task: TaskRecord) {
+        if isPlanted(.heartbeatKeepsTimer) { return }
+        disarm(claim.timer)
+        claim.timer = arm(.task(.claim(task.id.number)), milliseconds: task.timeout)
     }
 
     /// A claim ends without a word of its holder: the task is ready again in its old place, or given up.
@@ -360,7 +364,8 @@ extension Coordination {
     @discardableResult mutating func endWorker(_ name: String, at time: WallTime) -> Int {
         guard remove(RowKey(.worker, name)) else { return 0 }
         let claims = keys(RowKey(.workerClaim, name))
-        for key in claims where !isPlanted(.deadWorkerKeepsTasks) {
+        for key in claims {
+            if isPlanted(.deadWorkerKeepsTasks) { break }
             guard var task = task(TaskID(key.lastNumber)), task.state == .claimed else { continue }
             takeBack(&task, .workerGone, at: time)
         }
@@ -380,9 +385,12 @@ extension Coordination {
     mutating func fire(_ timer: TaskTimer, at time: WallTime) {
         switch timer {
         case .claim(let number):
-            guard var task = task(TaskID(number)),
-                task.state == .claimed || (isPlanted(.completedTaskReturns) && task.state == .completed)
-            else { return }
+            guard var task = task(TaskID(number)) else { return }
+            if isPlanted(.completedTaskReturns), task.state == .completed {
+                takeBack(&task, .timedOut, at: time)
+                return
+            }
+            guard task.state == .claimed else { return }
             takeBack(&task, .timedOut, at: time)
         case .start(let number):
             guard var task = task(TaskID(number)), case .waiting(_, let blockers) = task.standing else {
