@@ -54,12 +54,12 @@ import Testing
 
     @Test func `say who broke them, until they are reset`() throws {
         var fixture = Fixture()
-        fixture.apply(.coordinate(.lease(.grant(LeaseTerms(id: "l", timeToLive: 1000)))))
+        fixture.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1000))))
         let arrived = try fixture.answer(.post, "/barriers/b/arrive?member=w1&parties=3&lease=l")
         #expect(arrived.status == 202)
         let members = try #require(try fixture.get("/barriers/b")).json["members"]
         #expect(members?[0]?["member"]?.string == "w1" && members?[0]?["lease"]?.string == "l")
-        fixture.apply(.coordinate(.lease(.revoke(id: "l"))))
+        fixture.apply(.act(RevokeLease(id: "l")))
         let broken = try fixture.answer(.post, "/barriers/b/arrive?member=w2")
         #expect(broken.status == 409 && broken.code == "barrier_broken")
         #expect(broken.json["broken_by"]?.string == "w1" && broken.json["generation"]?.integer == 1)

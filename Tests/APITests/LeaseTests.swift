@@ -38,7 +38,7 @@ import Testing
         _ text: String
     ) throws {
         let plan = try write(.post, "/leases?ttl=\(text)")
-        guard case .coordinate(.lease(.grant(let terms))) = plan.operation(at: Revision(1)) else {
+        guard let terms = (plan.operation(at: Revision(1)).action as? GrantLease)?.terms else {
             Issue.record("no grant: \(plan)")
             return
         }

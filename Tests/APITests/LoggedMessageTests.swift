@@ -42,7 +42,7 @@ import Testing
 
     @Test func `all others are the members`() throws {
         let plan = try write("/messages/*?delivery=logged&ttl=1h", body: "hi")
-        guard case .operation(.coordinate(.participant(.send(let letter)))) = plan.change else {
+        guard let letter = (plan.operation(at: .zero).action as? SendLoggedMessage)?.letter else {
             throw Unexpected(.write(plan))
         }
         let others = settings.memberNames.filter { $0 != settings.nodeName }

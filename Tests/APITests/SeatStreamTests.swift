@@ -76,7 +76,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         #expect(none.election["leader"] == .null && none.election["candidates"]?.elements == [])
         _ = try fixture.answer(.post, "/locks/a%2Fb/acquire?owner=me&ttl=60s")
         fixture.apply(
-            .coordinate(.seat(.acquire(SeatRequest(SeatName(.lock, "a/b"), owner: "you", wait: 9)))))
+            .act(AcquireLock(SeatRequest(SeatName(.lock, "a/b"), owner: "you", wait: 9))))
         let won = try fixture.answer(.post, "/elections/e/campaign?candidate=n1&value=v1")
         let some = try lines()
         #expect(some.lock["holder"]?["owner"]?.string == "me")
@@ -99,7 +99,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         var fixture = Fixture()
         for owner in ["a", "b", "c", "d"] {
             let request = SeatRequest(SeatName(.lock, "x"), owner: owner, wait: 9)
-            fixture.apply(.coordinate(.seat(.acquire(request))))
+            fixture.apply(.act(AcquireLock(request)))
         }
         let view = SeatView(SeatName(.lock, "x"), limit: 2, format: .lines)
         let line = try JSONValue(parsing: api.line(of: view, in: fixture.keyspace))

@@ -8,10 +8,8 @@ import Store
 import Testing
 
 @Suite struct `Locks and the like` {
-    private func command(_ method: HTTP.Method, _ target: String) throws -> SeatCommand? {
-        let plan = try write(method, target)
-        guard case .coordinate(.seat(let command)) = plan.operation(at: .zero) else { return nil }
-        return command
+    private func command(_ method: HTTP.Method, _ target: String) throws -> Store.Operation {
+        try write(method, target).operation(at: .zero)
     }
 
     @Test func `are asked for in each way`() throws {
@@ -19,32 +17,33 @@ import Testing
         let path = "/locks/a%2Fb%20%C3%A9"
         #expect(
             try command(.post, "\(path)/acquire?owner=me&ttl=1m&wait=1h&mode=read")
-                == .acquire(
-                    SeatRequest(lock, owner: "me", mode: .read, timeToLive: 60_000, wait: 3_600_000)))
-        #expect(try command(.post, "\(path)/acquire") == .acquire(SeatRequest(lock)))
+                == .act(
+                    AcquireLock(
+                        SeatRequest(lock, owner: "me", mode: .read, timeToLive: 60_000, wait: 3_600_000))))
+        #expect(try command(.post, "\(path)/acquire") == .act(AcquireLock(SeatRequest(lock))))
         #expect(
             try command(.post, "\(path)/acquire?lease=l-1")
-                == .acquire(SeatRequest(lock, lease: "l-1")))
-        #expect(try command(.post, "\(path)/renew?token=7") == .renew(lock, token: 7))
-        #expect(try command(.post, "\(path)/release?token=7") == .release(lock, token: 7))
-        #expect(try command(.delete, path) == .clear(lock))
+                == .act(AcquireLock(SeatRequest(lock, lease: "l-1"))))
+        #expect(try command(.post, "\(path)/renew?token=7") == .act(RenewLock(lock, token: 7)))
+        #expect(try command(.post, "\(path)/release?token=7") == .act(ReleaseLock(lock, token: 7)))
+        #expect(try command(.delete, path) == .act(BreakLock(lock)))
         let election = SeatName(.election, "e")
         #expect(
             try command(.post, "/elections/e/campaign?candidate=a&value=v&priority=3&wait=5s")
-                == .acquire(SeatRequest(election, owner: "a", priority: 3, value: "v", wait: 5000)))
+                == .act(AcquireLock(SeatRequest(election, owner: "a", priority: 3, value: "v", wait: 5000))))
         #expect(
             try command(.post, "/elections/e/proclaim?token=2&value=")
-                == .proclaim(election, token: 2, value: ""))
-        #expect(try command(.post, "/elections/e/resign?token=2") == .release(election, token: 2))
-        #expect(try command(.post, "/elections/e/renew?token=2") == .renew(election, token: 2))
+                == .act(ProclaimValue(election, token: 2, value: "")))
+        #expect(try command(.post, "/elections/e/resign?token=2") == .act(ReleaseLock(election, token: 2)))
+        #expect(try command(.post, "/elections/e/renew?token=2") == .act(RenewLock(election, token: 2)))
         let semaphore = SeatName(.semaphore, "s")
-        #expect(try command(.put, "/semaphores/s?permits=5") == .configure("s", permits: 5))
+        #expect(try command(.put, "/semaphores/s?permits=5") == .act(PutSemaphore("s", permits: 5)))
         #expect(
             try command(.post, "/semaphores/s/acquire?permits=2&owner=o")
-                == .acquire(SeatRequest(semaphore, owner: "o", permits: 2)))
-        #expect(try command(.post, "/semaphores/s/release?token=1") == .release(semaphore, token: 1))
-        #expect(try command(.post, "/semaphores/s/renew?token=1") == .renew(semaphore, token: 1))
-        #expect(try command(.delete, "/semaphores/s") == .clear(semaphore))
+                == .act(AcquireLock(SeatRequest(semaphore, owner: "o", permits: 2))))
+        #expect(try command(.post, "/semaphores/s/release?token=1") == .act(ReleaseLock(semaphore, token: 1)))
+        #expect(try command(.post, "/semaphores/s/renew?token=1") == .act(RenewLock(semaphore, token: 1)))
+        #expect(try command(.delete, "/semaphores/s") == .act(BreakLock(semaphore)))
         #expect(try write(.post, "/locks/a/acquire?hold").hold?.endsAtOnce == true)
         #expect(try write(.post, "/locks/a/acquire").hold == nil)
     }
@@ -82,7 +81,7 @@ import Testing
         #expect(refused.json["queue_position"]?.integer == 1)
         #expect(refused.fieldText("Retry-After") != nil)
         fixture.apply(
-            .coordinate(.seat(.acquire(SeatRequest(SeatName(.lock, "x"), owner: "c", wait: 9)))))
+            .act(AcquireLock(SeatRequest(SeatName(.lock, "x"), owner: "c", wait: 9))))
         let lock = try #require(try fixture.get("/locks/x")).json
         #expect(lock["held"]?.bool == true && lock["holder"]?["token"]?.integer == token)
         #expect(lock["queue"]?.elements?.first?["owner"]?.string == "c")

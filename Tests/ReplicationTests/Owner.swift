@@ -259,10 +259,10 @@ extension Owner {
         return effects
     }
 
-    func lease(_ token: UInt64, _ command: LeaseCommand) -> ReplicaEvent {
+    func lease(_ token: UInt64, _ command: any LeaseAction) -> ReplicaEvent {
         .write(
             Write(
-                token: token, requestID: Self.request(token), operation: .coordinate(.lease(command)),
+                token: token, requestID: Self.request(token), operation: .act(command),
                 deadline: now + .seconds(10)))
     }
 
@@ -272,8 +272,8 @@ extension Owner {
         settle()
     }
 
-    func grantCommand(_ id: String, _ seconds: Int) -> LeaseCommand {
-        .grant(LeaseTerms(id: id, timeToLive: Int64(seconds) * 1_000))
+    func grantCommand(_ id: String, _ seconds: Int) -> any LeaseAction {
+        GrantLease(LeaseTerms(id: id, timeToLive: Int64(seconds) * 1_000))
     }
 
     /// Time passes, the replica is woken whenever it is due, and what it writes reaches the disk at once.

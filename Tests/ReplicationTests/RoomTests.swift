@@ -48,7 +48,7 @@ import Testing
         owner.turn(.memory(room: 0))
         owner.replica.allowReserve(bytes: 15_000)
         let result = [UInt8](repeating: 0, count: 10_000)
-        let complete = Store.Operation.coordinate(.task(.complete(TaskID(1), token: 1, result: result)))
+        let complete = Store.Operation.act(CompleteTask(TaskID(1), token: 1, result: result))
         let forwarded = Command(requestID: Owner.request(4), time: owner.wall, operation: complete)
         let forward = Forward(term: owner.replica.raft.term, commands: [forwarded.encode()])
         let effects = owner.turn(

@@ -16,7 +16,7 @@ struct TimeOfDayTests {
         owner.turn(
             .write(
                 Write(
-                    token: token, requestID: Owner.request(token), operation: .coordinate(.task(.add(task))),
+                    token: token, requestID: Owner.request(token), operation: .act(AddTask(task)),
                     deadline: owner.now + .seconds(10))))
         owner.settle()
     }
@@ -55,7 +55,7 @@ struct TimeOfDayTests {
             .write(
                 Write(
                     token: 1, requestID: Owner.request(1),
-                    operation: .coordinate(.task(.schedule("each", plan))), deadline: owner.now + .seconds(9))
+                    operation: .act(PutSchedule("each", plan)), deadline: owner.now + .seconds(9))
             ))
         owner.settle()
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 12_000)
@@ -137,7 +137,7 @@ struct TimeOfDayTests {
         owner.wall = WallTime(milliseconds: start)
         var task = NewTask(kind: "noon")
         task.start = .at(WallTime(milliseconds: start + 600_000))
-        let operation = Store.Operation.coordinate(.task(.add(task)))
+        let operation = Store.Operation.act(AddTask(task))
         let write = Write(
             token: 8, requestID: Owner.request(8), operation: operation, deadline: owner.now + .seconds(10))
         let effects = owner.turn(.write(write))

@@ -55,10 +55,10 @@ struct LeaderTimerTests {
         owner.grant("late", seconds: 3)
         owner.now = owner.now + .milliseconds(2_999)
         // Not on disk yet, so not applied, when the time is over.
-        owner.turn(owner.lease(1, .renew(id: "early", timeToLive: nil)))
+        owner.turn(owner.lease(1, RenewLease(id: "early", timeToLive: nil)))
         owner.now = owner.now + .milliseconds(1)
         #expect(owner.turn(.timeout).firings.count == 1)
-        owner.turn(owner.lease(2, .renew(id: "late", timeToLive: nil)))
+        owner.turn(owner.lease(2, RenewLease(id: "late", timeToLive: nil)))
         let outcomes = owner.settle().compactMap { effect -> Outcome? in
             if case .answered(_, _, let outcome) = effect { outcome } else { nil }
         }
@@ -171,7 +171,7 @@ struct LeaderTimerTests {
         #expect(owner.replica.deadline == owner.replica.raft.deadline)
         owner.grant("a", seconds: 1)
         #expect(owner.replica.deadline < owner.now + .seconds(2))
-        owner.turn(owner.lease(5, .revoke(id: "a")))
+        owner.turn(owner.lease(5, RevokeLease(id: "a")))
         owner.settle()
         #expect(owner.replica.deadline == owner.replica.raft.deadline)
 
@@ -179,7 +179,7 @@ struct LeaderTimerTests {
         follower.follow()
         let grant = Command(
             requestID: Owner.request(1), time: follower.wall,
-            operation: .coordinate(.lease(follower.grantCommand("a", 1))))
+            operation: .act(follower.grantCommand("a", 1)))
         follower.turn(follower.append([grant.encode()], from: NodeID(2), term: Term(1)))
         #expect(follower.replica.keyspace.lease("a") != nil && follower.replica.timers.count == 1)
         #expect(follower.replica.deadline == follower.replica.raft.deadline)
@@ -190,10 +190,10 @@ struct LeaderTimerTests {
         owner.follow()
         let grant = Command(
             requestID: Owner.request(1), time: owner.wall,
-            operation: .coordinate(.lease(owner.grantCommand("a", 1))))
+            operation: .act(owner.grantCommand("a", 1)))
         let renewal = Command(
             requestID: Owner.request(2), time: owner.wall,
-            operation: .coordinate(.lease(.renew(id: "a", timeToLive: nil))))
+            operation: .act(RenewLease(id: "a", timeToLive: nil)))
         owner.turn(owner.append([grant.encode()], from: NodeID(2), term: Term(1)))
         // The renewal is in the log, but this node does not know that it is committed.
         owner.turn(
@@ -247,7 +247,7 @@ struct ClusterTimerTests {
 
         /// Grants a lease and waits until the leader has applied it.
         func grant(_ id: String, seconds: Int) {
-            submit(.coordinate(.lease(.grant(LeaseTerms(id: id, timeToLive: Int64(seconds) * 1_000)))))
+            submit(.act(GrantLease(LeaseTerms(id: id, timeToLive: Int64(seconds) * 1_000))))
             let isGranted = cluster.run(upTo: .seconds(5)) { self.leader.replica.keyspace.lease(id) != nil }
             #expect(isGranted)
         }
@@ -336,7 +336,7 @@ struct ClusterTimerTests {
             .write(
                 Write(
                     token: 900, requestID: RequestID(high: 8, low: 1),
-                    operation: .coordinate(.lease(.grant(LeaseTerms(id: "a", timeToLive: 60_000)))),
+                    operation: .act(GrantLease(LeaseTerms(id: "a", timeToLive: 60_000))),
                     deadline: fixture.cluster.now + .seconds(60))),
             to: leader.id)
         fixture.cluster.run(for: .seconds(1))
@@ -379,7 +379,7 @@ struct ClusterTimerTests {
         fixture.grant("a", seconds: 10)
         fixture.cluster.run(for: .seconds(9))
         let renewed = fixture.cluster.now
-        fixture.submit(.coordinate(.lease(.renew(id: "a", timeToLive: nil))))
+        fixture.submit(.act(RenewLease(id: "a", timeToLive: nil)))
         fixture.cluster.run(for: .seconds(3))
         fixture.cluster.crash(fixture.leader.id)
         fixture.cluster.run(for: .seconds(1))

@@ -17,7 +17,7 @@ struct CoordinationWorkloadTests {
         var client = CoordinationClient(client: 3, plan: plan(share: 200), seed: 1)
         // It needs a token to write behind fences.
         let request = SeatRequest(SeatName(.lock, "k0"), owner: "a")
-        let acquire = CoordinationClient.Asked(operation: .coordinate(.seat(.acquire(request))))
+        let acquire = CoordinationClient.Asked(operation: .act(AcquireLock(request)))
         var script = CoordinationScript()
         let outcome = try #require(try script.apply(acquire.operation).outcome)
         client.learn(acquire, .written(outcome))
@@ -42,13 +42,7 @@ struct CoordinationWorkloadTests {
                 operation = inner
             }
             switch operation {
-            case .coordinate(.lease(let command)): kinds.insert("\(command)".prefix { $0 != "(" } + " lease")
-            case .coordinate(.seat(let command)): kinds.insert("\(command)".prefix { $0 != "(" } + " claim")
             case .coordinate(.act(let action)): kinds.insert("\(type(of: action.value))")
-            case .coordinate(.task(let command)): kinds.insert("\(command)".prefix { $0 != "(" } + " task")
-            case .coordinate(.participant(let command)):
-                kinds.insert("\(command)".prefix { $0 != "(" } + " participant")
-            case .coordinate(.job(let command)): kinds.insert("\(command)".prefix { $0 != "(" } + " job")
             case .coordinate(.cancel): kinds.insert("cancel")
             case .leasedPut(let key, _, _, _, _), .put(let key, _, _, _), .increment(let key, _),
                 .delete(let key, _, _, _):
@@ -59,12 +53,12 @@ struct CoordinationWorkloadTests {
         }
         #expect((3_600...4_400).contains(count))
         for kind in [
-            "grant lease", "renew lease", "revoke lease", "acquire claim", "configure claim", "clear claim",
+            "GrantLease", "RenewLease", "RevokeLease", "AcquireLock", "PutSemaphore", "BreakLock",
             "PutBarrier", "ArriveAtBarrier", "LeaveBarrier", "ResetBarrier", "DeleteBarrier",
             "fenced", "fenced once", "PutQueue", "Enqueue", "ReceiveMessages", "leased put",
-            "put once", "cancel", "add task", "claim task", "register task", "remove task",
-            "schedule task", "unschedule task", "begin job", "PutGroup", "JoinGroup",
-            "register participant", "remove participant", "send participant",
+            "put once", "cancel", "AddTask", "ClaimTasks", "RegisterWorker", "RemoveWorker",
+            "PutSchedule", "DeleteSchedule", "BeginJob", "PutGroup", "JoinGroup",
+            "RegisterParticipant", "RemoveParticipant", "SendLoggedMessage",
         ] {
             #expect(kinds.contains(kind), "\(kind) of \(kinds)")
         }

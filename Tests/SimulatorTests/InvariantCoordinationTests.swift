@@ -34,7 +34,7 @@ struct InvariantCoordinationTests {
     private let lock = SeatName(.lock, "k")
 
     private func acquire(_ owner: String, _ mode: SeatMode, wait: Int64 = 0) -> Store.Operation {
-        .coordinate(.seat(.acquire(SeatRequest(lock, owner: owner, mode: mode, wait: wait))))
+        .act(AcquireLock(SeatRequest(lock, owner: owner, mode: mode, wait: wait)))
     }
 
     private func entry(_ index: UInt64, _ operation: Store.Operation) -> Entry {
@@ -50,8 +50,8 @@ struct InvariantCoordinationTests {
         try scene.elect(0, term: 1)
         let opening = Entry(index: LogIndex(1), term: Term(1), kind: .noop, payload: [])
         try scene.commit([opening], by: 0)
-        let grant = LeaseCommand.grant(LeaseTerms(id: "L", timeToLive: 1_000))
-        try scene.commit([entry(2, .coordinate(.lease(grant)))], by: 0)
+        let grant = GrantLease(LeaseTerms(id: "L", timeToLive: 1_000))
+        try scene.commit([entry(2, .act(grant))], by: 0)
         let timer = try #require(scene.chronicle.store.keyspace.lease("L")).timer
         scene.chronicle.time = scene.chronicle.time + .milliseconds(milliseconds)
         try scene.commit([entry(3, .coordinate(.timers(.fire(term: Term(1), [timer]))))], by: 0)
@@ -68,9 +68,9 @@ struct InvariantCoordinationTests {
         let invariant = TimersRunOut()
         let scene = try Scene(invariant)
         var keyspace = Keyspace()
-        let grant = LeaseCommand.grant(LeaseTerms(id: "L", timeToLive: 1_000))
+        let grant = GrantLease(LeaseTerms(id: "L", timeToLive: 1_000))
         let command = Command(
-            requestID: .none, time: WallTime(milliseconds: 0), operation: .coordinate(.lease(grant)))
+            requestID: .none, time: WallTime(milliseconds: 0), operation: .act(grant))
         _ = keyspace.apply(command, index: LogIndex(1), term: Term(1))
         scene.source.timers = TimerQueue()
         try scene.tell(.ended)
@@ -99,7 +99,7 @@ struct InvariantCoordinationTests {
         let token = try #require(first.coordination?.seats[0].holders.first?.token)
         var again = CoordinationScript()
         _ = try again.apply(acquire("a", .read))
-        let released = try again.apply(.coordinate(.seat(.release(lock, token: token))))
+        let released = try again.apply(.act(ReleaseLock(lock, token: token)))
         try judge(released, other)
         expectViolation("I42") { try judge(first, other) }
         #expect(good.seats[0].waiters.count == 2)
@@ -110,7 +110,7 @@ struct InvariantCoordinationTests {
         let invariant = HoldersByTheRules()
         let terms = LeaseTerms(id: "L", timeToLive: 1_000)
         let steps: [Store.Operation] = [
-            .coordinate(.lease(.grant(terms))),
+            .act(GrantLease(terms)),
             .leasedPut(
                 key: Array("x1".utf8), value: [], guard: nil, returnPrevious: false, lease: .existing("L")),
         ]
@@ -119,7 +119,7 @@ struct InvariantCoordinationTests {
             let ghost = try #require(applied.coordination)
             try invariant.judge(applied, ghost, term: Term(1), script.index)
         }
-        let applied = try script.apply(.coordinate(.lease(.revoke(id: "L"))))
+        let applied = try script.apply(.act(RevokeLease(id: "L")))
         var ghost = try #require(applied.coordination)
         #expect(ghost.keys.isEmpty && ghost.leases.isEmpty)
         ghost.keys[Array("x1".utf8)] = .some(nil)

@@ -15,11 +15,11 @@ struct InvariantFenceTests {
         key: Array("x1".utf8), value: [1], guard: nil, returnPrevious: false)
 
     private func acquire(_ owner: String, wait: Int64 = 0) -> Store.Operation {
-        .coordinate(.seat(.acquire(SeatRequest(lock, owner: owner, wait: wait))))
+        .act(AcquireLock(SeatRequest(lock, owner: owner, wait: wait)))
     }
 
     private func release(_ token: UInt64) -> Store.Operation {
-        .coordinate(.seat(.release(lock, token: token)))
+        .act(ReleaseLock(lock, token: token))
     }
 
     private func arrive(_ member: String, lease: String? = nil) -> Store.Operation {
@@ -135,9 +135,9 @@ struct InvariantFenceTests {
         func judge(_ applied: StoreGhost.Applied, by invariant: BarriersByTheRules) throws {
             try invariant.judge(applied, try #require(applied.coordination), term: Term(1), script.index)
         }
-        let grant = LeaseCommand.grant(LeaseTerms(id: "L", timeToLive: 1_000))
+        let grant = GrantLease(LeaseTerms(id: "L", timeToLive: 1_000))
         let other = BarriersByTheRules()
-        for operation in [.coordinate(.lease(grant)), arrive("p")] {
+        for operation in [.act(grant), arrive("p")] {
             let applied = try script.apply(operation)
             try judge(applied, by: invariant)
             try judge(applied, by: other)
@@ -148,7 +148,7 @@ struct InvariantFenceTests {
         expectViolation("I50") { try judge(early, by: other) }
         try judge(second, by: invariant)
         try judge(try script.apply(arrive("p")), by: invariant)
-        let broken = try script.apply(.coordinate(.lease(.revoke(id: "L"))))
+        let broken = try script.apply(.act(RevokeLease(id: "L")))
         #expect(broken.coordination?.barriers.first?.state.broken == .leaseEnded(member: "q"))
         var untold = broken
         untold.coordination?.news.removeAll()

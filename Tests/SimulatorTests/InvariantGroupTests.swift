@@ -83,8 +83,8 @@ struct InvariantGroupTests {
         let office = SeatName(.election, "e")
         var now = Instant.zero
         func campaign(_ owner: String) throws -> UInt64 {
-            let action = Store.Operation.coordinate(
-                .seat(.acquire(SeatRequest(office, owner: owner, timeToLive: 1_000))))
+            let action = Store.Operation.act(
+                AcquireLock(SeatRequest(office, owner: owner, timeToLive: 1_000)))
             var record = OperationRecord(
                 number: 0, client: 0, node: 0, action: .write(action, forwards: true), invoked: now)
             let outcome = try #require(try script.apply(action).outcome)
@@ -97,7 +97,7 @@ struct InvariantGroupTests {
         let token = try campaign("a")
         now = now + .milliseconds(milliseconds)
         // The store lets it go, and nobody has heard that from its holder.
-        _ = try script.apply(.coordinate(.seat(.release(office, token: token))))
+        _ = try script.apply(.act(ReleaseLock(office, token: token)))
         if isEarly {
             expectViolation("I57") { _ = try campaign("b") }
         } else {
@@ -112,22 +112,22 @@ struct InvariantGroupTests {
             let ghost = try #require(applied.coordination)
             try invariant.judge(applied, ghost, term: Term(1), script.index)
         }
-        func apply(_ command: JobCommand) throws -> StoreGhost.Applied {
-            try script.apply(.coordinate(.job(command)))
+        func apply(_ command: any JobAction) throws -> StoreGhost.Applied {
+            try script.apply(.act(command))
         }
-        let begun = try apply(.begin(NewJob(.list([[1], [2]]))))
+        let begun = try apply(BeginJob(NewJob(.list([[1], [2]]))))
         try judge(begun)
         guard case .coordinated(.job(.begun(let id, _)))? = begun.outcome else { throw Missing() }
-        let claim = try apply(.claim(id, worker: "w"))
+        let claim = try apply(ClaimPart(id, worker: "w"))
         try judge(claim)
         guard case .coordinated(.job(.claimed(let part?)))? = claim.outcome else { throw Missing() }
-        let done = try apply(.complete(id, part: part.part, token: part.token, .other, [7]))
+        let done = try apply(CompletePart(id, part: part.part, token: part.token, .other, [7]))
         var changed = done
         changed.coordination?.jobs?.results[id] = [part.part: [8]]
         try judge(done)
         expectViolation("I55") { try judge(changed) }
         expectViolation("I55") { try judge(claim) }
-        var refused = try apply(.complete(id, part: part.part, token: part.token + 1, .other, [8]))
+        var refused = try apply(CompletePart(id, part: part.part, token: part.token + 1, .other, [8]))
         try judge(refused)
         refused.outcome = .coordinated(.job(.done(id, part: part.part)))
         expectViolation("I55") { try judge(refused) }
@@ -141,7 +141,7 @@ struct InvariantGroupTests {
             try invariant.judge(applied, ghost, term: Term(1), script.index)
         }
         let plan = SchedulePlan(try Cron("*/1 * * * *"), NewTask(kind: "a", payload: []))
-        let made = try script.apply(.coordinate(.task(.schedule("every-minute", plan))))
+        let made = try script.apply(.act(PutSchedule("every-minute", plan)))
         try judge(made)
         var timer: UInt64 = 0
         for case .armed(let number, _) in try #require(made.coordination).news { timer = number }

@@ -7,13 +7,13 @@ import Testing
 
 /// The promises about tasks, workers and logged messages, each broken on purpose.
 struct InvariantWorkTests {
-    private let claim = TaskCommand.claim(worker: "w", kinds: [], maximum: 1)
+    private let claim: any TaskAction = ClaimTasks(worker: "w", kinds: [], maximum: 1)
 
-    private func add(after: [TaskID] = []) -> TaskCommand {
+    private func add(after: [TaskID] = []) -> any TaskAction {
         var task = NewTask(kind: "a", payload: [1])
         task.after = after
         task.timeout = 1_000
-        return .add(task)
+        return AddTask(task)
     }
 
     private func judge(
@@ -28,11 +28,11 @@ struct InvariantWorkTests {
         _ script: inout CoordinationScript
     ) throws -> (id: TaskID, token: UInt64, steps: [StoreGhost.Applied]) {
         var steps: [StoreGhost.Applied] = []
-        for command in [add(), claim] { steps.append(try script.apply(.coordinate(.task(command)))) }
+        for command in [add(), claim] { steps.append(try script.apply(.act(command))) }
         guard case .coordinated(.task(.claimed(let claimed)))? = steps[1].outcome else { throw Missing() }
         let task = try #require(claimed.first)
         steps.append(
-            try script.apply(.coordinate(.task(.complete(task.id, token: task.token, result: [2])))))
+            try script.apply(.act(CompleteTask(task.id, token: task.token, result: [2]))))
         return (task.id, task.token, steps)
     }
 
@@ -45,9 +45,9 @@ struct InvariantWorkTests {
         for step in steps { try judge(invariant, step, script) }
         expectViolation("I51") { try judge(invariant, steps[1], script) }
         // A second completion with the same token is answered the same; with another one it is refused.
-        let again = try script.apply(.coordinate(.task(.complete(id, token: token, result: []))))
+        let again = try script.apply(.act(CompleteTask(id, token: token, result: [])))
         try judge(invariant, again, script)
-        var late = try script.apply(.coordinate(.task(.complete(id, token: token - 1, result: []))))
+        var late = try script.apply(.act(CompleteTask(id, token: token - 1, result: [])))
         try judge(invariant, late, script)
         late.outcome = .coordinated(.task(.completed(id)))
         expectViolation("I51") { try judge(invariant, late, script) }
@@ -56,15 +56,15 @@ struct InvariantWorkTests {
     @Test func `I51: a task that begins before the one that it comes after is completed`() throws {
         var script = CoordinationScript()
         let invariant = TasksByTheRules()
-        let first = try script.apply(.coordinate(.task(add())))
+        let first = try script.apply(.act(add()))
         try judge(invariant, first, script)
         guard case .coordinated(.task(.added(let id, _, _)))? = first.outcome else { throw Missing() }
-        let second = try script.apply(.coordinate(.task(add(after: [id]))))
+        let second = try script.apply(.act(add(after: [id])))
         try judge(invariant, second, script)
         // As if the first were another one.
         var other = CoordinationScript()
         _ = try finish(&other)
-        let ready = try other.apply(.coordinate(.task(add(after: [id]))))
+        let ready = try other.apply(.act(add(after: [id])))
         let blind = TasksByTheRules()
         try judge(blind, first, script)
         expectViolation("I51") { try judge(blind, ready, other) }
@@ -73,11 +73,11 @@ struct InvariantWorkTests {
     @Test func `I51: a worker whose lease has ended keeps its tasks`() throws {
         var script = CoordinationScript()
         let invariant = TasksByTheRules()
-        let register = TaskCommand.register(worker: "w", timeToLive: 500, capacity: 2, labels: [])
+        let register: any TaskAction = RegisterWorker(worker: "w", timeToLive: 500, capacity: 2, labels: [])
         for command in [register, add(), claim] {
-            try judge(invariant, try script.apply(.coordinate(.task(command))), script)
+            try judge(invariant, try script.apply(.act(command)), script)
         }
-        let before = try script.apply(.coordinate(.task(add())))
+        let before = try script.apply(.act(add()))
         try judge(invariant, before, script)
         let lease = try #require(before.coordination?.leases.first)
         let fired = try script.apply(.coordinate(.timers(.fire(term: Term(1), [lease.timer]))))
@@ -91,8 +91,8 @@ struct InvariantWorkTests {
             var script = CoordinationScript()
             let letter = LoggedLetter(
                 to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "", body: [], timeToLive: 1_000)
-            let tasks = [Store.Operation.coordinate(.task(add())), .coordinate(.task(claim))]
-            for steps in [tasks, [.coordinate(.participant(.send(letter)))]] {
+            let tasks = [Store.Operation.act(add()), .act(claim)]
+            for steps in [tasks, [.act(SendLoggedMessage(letter))]] {
                 let invariant = WorkIsNotCutShort()
                 var timer: UInt64 = 0
                 func look(_ operation: Store.Operation, after milliseconds: Int) throws {
@@ -124,17 +124,17 @@ struct InvariantWorkTests {
             let letter = LoggedLetter(
                 to: [.init(inbox: "n1", isNode: true), .init(inbox: "p0", isNode: false)], sender: "s",
                 channel: "", body: [1], timeToLive: 1_000)
-            return try script.apply(.coordinate(.participant(.send(letter))))
+            return try script.apply(.act(SendLoggedMessage(letter)))
         }
-        let register = ParticipantCommand.register(name: "p0", home: "n1", moves: false, timeToLive: 1_000)
-        try judge(try script.apply(.coordinate(.participant(register))))
+        let register = RegisterParticipant(name: "p0", home: "n1", moves: false, timeToLive: 1_000)
+        try judge(try script.apply(.act(register)))
         try judge(try send())
         let second = try send()
         let inboxes = try #require(second.coordination?.inboxes)
         #expect(inboxes.messages["n1"]?.count == 2 && inboxes.messages["p0"]?.count == 2)
         try judge(second)
         let number = try #require(inboxes.messages["p0"]?.first?.number)
-        let take = try script.apply(.coordinate(.participant(.take(inbox: "p0", [number]))))
+        let take = try script.apply(.act(AcknowledgeInbox(inbox: "p0", [number])))
         try judge(take)
         expectViolation("I53") { try judge(take) }
         var third = try send()

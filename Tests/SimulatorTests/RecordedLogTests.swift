@@ -118,7 +118,7 @@ struct RecordedLogTests {
                 }),
             .act(Enqueue { ($0.queue, $0.message) = ("p", message) }), .act(PurgeQueue { $0.queue = "p" }),
             .act(DeleteQueue { $0.queue = "p" }),
-            .coordinate(.seat(.acquire(SeatRequest(lock, owner: "o")))),
+            .act(AcquireLock(SeatRequest(lock, owner: "o"))),
             .coordinate(.history(bounds)),
             .coordinate(.abandon(RequestID(high: 7, low: 3))),
             .coordinate(.cancel(.key("none", principal: ""))),

@@ -142,37 +142,37 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
                 [own(.write), grant(.read, to: "locks:l")]
             ),
             (
-                .coordinate(.lease(.grant(LeaseTerms(id: "x", timeToLive: 9_000)))),
+                .act(GrantLease(LeaseTerms(id: "x", timeToLive: 9_000))),
                 [grant(.acquire, to: "leases:x")]
             ),
-            (.coordinate(.lease(.grant(LeaseTerms(timeToLive: 9_000)))), [grant(.acquire, to: "leases:l-*")]),
-            (.coordinate(.lease(.renew(id: "s", timeToLive: nil))), [grant(.acquire, to: "leases:s")]),
+            (.act(GrantLease(LeaseTerms(timeToLive: 9_000))), [grant(.acquire, to: "leases:l-*")]),
+            (.act(RenewLease(id: "s", timeToLive: nil)), [grant(.acquire, to: "leases:s")]),
             // The key of somebody else ends with the lease.
             (
-                .coordinate(.lease(.renew(id: "s", timeToLive: 1))),
+                .act(RenewLease(id: "s", timeToLive: 1)),
                 [grant(.acquire, to: "leases:s"), grant(.write, to: "kv:under")]
             ),
             (
-                .coordinate(.lease(.revoke(id: "s"))),
+                .act(RevokeLease(id: "s")),
                 [grant(.acquire, to: "leases:s"), grant(.write, to: "kv:under")]
             ),
-            (.coordinate(.seat(.acquire(SeatRequest(seat)))), [grant(.acquire, to: "locks:l")]),
+            (.act(AcquireLock(SeatRequest(seat))), [grant(.acquire, to: "locks:l")]),
             (
-                .coordinate(.seat(.acquire(SeatRequest(seat, lease: "s")))),
+                .act(AcquireLock(SeatRequest(seat, lease: "s"))),
                 [grant(.acquire, to: "locks:l"), grant(.acquire, to: "leases:s")]
             ),
-            (.coordinate(.seat(.release(seat, token: 1))), [grant(.acquire, to: "locks:l")]),
-            (.coordinate(.seat(.clear(seat))), [grant(.write, to: "locks:l")]),
-            (.coordinate(.seat(.configure("s", permits: 1))), [grant(.write, to: "semaphores:s")]),
-            (.coordinate(.task(.add(task))), [grant(.write, to: "tasks:thumb")]),
+            (.act(ReleaseLock(seat, token: 1)), [grant(.acquire, to: "locks:l")]),
+            (.act(BreakLock(seat)), [grant(.write, to: "locks:l")]),
+            (.act(PutSemaphore("s", permits: 1)), [grant(.write, to: "semaphores:s")]),
+            (.act(AddTask(task)), [grant(.write, to: "tasks:thumb")]),
             (
-                .coordinate(.task(.claim(worker: "w", kinds: ["thumb"], maximum: 1))),
+                .act(ClaimTasks(worker: "w", kinds: ["thumb"], maximum: 1)),
                 [grant(.acquire, to: "tasks:thumb")]
             ),
-            (.coordinate(.task(.claim(worker: "w", kinds: [], maximum: 1))), [grant(.acquire, to: "tasks")]),
-            (.coordinate(.task(.remove(worker: "w"))), [grant(.acquire, to: "workers:w")]),
+            (.act(ClaimTasks(worker: "w", kinds: [], maximum: 1)), [grant(.acquire, to: "tasks")]),
+            (.act(RemoveWorker(worker: "w")), [grant(.acquire, to: "workers:w")]),
             (
-                .coordinate(.task(.schedule("s", SchedulePlan((try? Cron("* * * * *"))!, task)))),
+                .act(PutSchedule("s", SchedulePlan((try? Cron("* * * * *"))!, task))),
                 [grant(.write, to: "schedules:s"), grant(.write, to: "tasks:thumb")]
             ),
             (.coordinate(.cancel(.id(RequestID(high: 9, low: 9)))), [grant(.write, to: "requests")]),
@@ -182,10 +182,10 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
                 [grant(.write, to: "participants")]
             ),
             (
-                .coordinate(.participant(.register(name: "p", home: "n1", moves: false, timeToLive: 9_000))),
+                .act(RegisterParticipant(name: "p", home: "n1", moves: false, timeToLive: 9_000)),
                 [grant(.acquire, to: "participants:p")]
             ),
-            (.coordinate(.participant(.take(inbox: "p", [1]))), [grant(.acquire, to: "participants:p")]),
+            (.act(AcknowledgeInbox(inbox: "p", [1])), [grant(.acquire, to: "participants:p")]),
             (.act(Enqueue { $0.queue = "q" }), [grant(.write, to: "queues:q")]),
             (.act(ReceiveMessages { $0.queue = "q" }), [grant(.acquire, to: "queues:q")]),
             (
@@ -219,7 +219,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
     /// A store in which there is a lease with a key under it.
     private static func store() -> GuardedStore {
         var store = GuardedStore()
-        _ = store.apply(.coordinate(.lease(.grant(LeaseTerms(id: "s", timeToLive: 60_000)))), by: "root")
+        _ = store.apply(.act(GrantLease(LeaseTerms(id: "s", timeToLive: 60_000))), by: "root")
         _ = store.apply(
             .leasedPut(
                 key: bytes("under"), value: [1], guard: nil, returnPrevious: false, lease: .existing("s")),

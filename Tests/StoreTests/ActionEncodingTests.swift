@@ -71,13 +71,13 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
     @Test func `lease actions keep their bytes`() {
         var log = Transcript()
         let terms = LeaseTerms(id: "L", timeToLive: 5_000, end: .release, lockDelay: 7, name: "n", meta: "m")
-        log.record("grant", .coordinate(.lease(.grant(terms))))
-        log.record("grant again", .coordinate(.lease(.grant(terms))))
-        log.record("grant without id", .coordinate(.lease(.grant(LeaseTerms(timeToLive: 1)))))
-        log.record("renew", .coordinate(.lease(.renew(id: "L", timeToLive: nil))))
-        log.record("renew with ttl", .coordinate(.lease(.renew(id: "L", timeToLive: 9))))
-        log.record("revoke", .coordinate(.lease(.revoke(id: "L"))))
-        log.record("revoke again", .coordinate(.lease(.revoke(id: "L"))))
+        log.record("grant", .act(GrantLease(terms)))
+        log.record("grant again", .act(GrantLease(terms)))
+        log.record("grant without id", .act(GrantLease(LeaseTerms(timeToLive: 1))))
+        log.record("renew", .act(RenewLease(id: "L", timeToLive: nil)))
+        log.record("renew with ttl", .act(RenewLease(id: "L", timeToLive: 9)))
+        log.record("revoke", .act(RevokeLease(id: "L")))
+        log.record("revoke again", .act(RevokeLease(id: "L")))
         log.expect(GoldenTranscripts.leases)
     }
 
@@ -85,20 +85,20 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         var log = Transcript()
         let (lock, election) = (SeatName(.lock, "k"), SeatName(.election, "e"))
         func acquire(_ name: String, _ request: SeatRequest) -> UInt64 {
-            let outcome = log.record(name, .coordinate(.seat(.acquire(request))))
+            let outcome = log.record(name, .act(AcquireLock(request)))
             return if case .coordinated(.seat(.granted(let grant))) = outcome { grant.token } else { 0 }
         }
         let token = acquire("acquire", SeatRequest(lock, owner: "a", mode: .read))
         _ = acquire("acquire held", SeatRequest(lock, owner: "b"))
         _ = acquire("acquire and wait", SeatRequest(lock, owner: "b", wait: 50))
         _ = acquire("acquire without lease", SeatRequest(lock, lease: "L"))
-        log.record("renew", .coordinate(.seat(.renew(lock, token: token))))
-        log.record("release", .coordinate(.seat(.release(lock, token: token))))
-        log.record("renew released", .coordinate(.seat(.renew(lock, token: token))))
-        log.record("break", .coordinate(.seat(.clear(lock))))
+        log.record("renew", .act(RenewLock(lock, token: token)))
+        log.record("release", .act(ReleaseLock(lock, token: token)))
+        log.record("renew released", .act(RenewLock(lock, token: token)))
+        log.record("break", .act(BreakLock(lock)))
         let leader = acquire("campaign", SeatRequest(election, owner: "c", priority: 3, value: "v"))
-        log.record("proclaim", .coordinate(.seat(.proclaim(election, token: leader, value: "w"))))
-        log.record("put semaphore", .coordinate(.seat(.configure("s", permits: 3))))
+        log.record("proclaim", .act(ProclaimValue(election, token: leader, value: "w")))
+        log.record("put semaphore", .act(PutSemaphore("s", permits: 3)))
         _ = acquire("acquire too many", SeatRequest(SeatName(.semaphore, "s"), permits: 4))
         log.expect(GoldenTranscripts.locks)
     }
@@ -111,54 +111,54 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         let batch = try TaskBatch([.init(plain), .init(plain), .init(plain), .init(plain, after: [0])])
         log.record(
             "register",
-            .coordinate(.task(.register(worker: "w", timeToLive: 900, capacity: 9, labels: ["x", "y"]))))
-        log.record("add", .coordinate(.task(.add(task))))
-        log.record("add again", .coordinate(.task(.add(task))))
-        log.record("add many", .coordinate(.task(.addMany(batch))))
+            .act(RegisterWorker(worker: "w", timeToLive: 900, capacity: 9, labels: ["x", "y"])))
+        log.record("add", .act(AddTask(task)))
+        log.record("add again", .act(AddTask(task)))
+        log.record("add many", .act(AddTaskBatch(batch)))
         let outcome = log.record(
-            "claim", .coordinate(.task(.claim(worker: "w", kinds: ["a", "b"], maximum: 4))))
+            "claim", .act(ClaimTasks(worker: "w", kinds: ["a", "b"], maximum: 4)))
         guard case .coordinated(.task(.claimed(let tasks))) = outcome, tasks.count == 4 else {
             Issue.record("\(outcome)")
             return
         }
         let (id, token) = (tasks[0].id, tasks[0].token)
-        log.record("heartbeat", .coordinate(.task(.heartbeat(id, token: token))))
-        log.record("progress", .coordinate(.task(.progress(id, token: token, [3]))))
-        log.record("complete", .coordinate(.task(.complete(id, token: token, result: [4]))))
-        log.record("heartbeat too late", .coordinate(.task(.heartbeat(id, token: token))))
+        log.record("heartbeat", .act(HeartbeatTask(id, token: token)))
+        log.record("progress", .act(ReportTaskProgress(id, token: token, [3])))
+        log.record("complete", .act(CompleteTask(id, token: token, result: [4])))
+        log.record("heartbeat too late", .act(HeartbeatTask(id, token: token)))
         log.record(
             "fail",
-            .coordinate(.task(.fail(tasks[1].id, token: tasks[1].token, reason: [5], isFinal: false))))
-        log.record("release", .coordinate(.task(.release(tasks[2].id, token: tasks[2].token))))
-        log.record("cancel", .coordinate(.task(.cancel(tasks[2].id))))
-        log.record("cancel completed", .coordinate(.task(.cancel(id))))
-        log.record("remove worker", .coordinate(.task(.remove(worker: "w"))))
+            .act(FailTask(tasks[1].id, token: tasks[1].token, reason: [5], isFinal: false)))
+        log.record("release", .act(ReleaseTask(tasks[2].id, token: tasks[2].token)))
+        log.record("cancel", .act(CancelTask(tasks[2].id)))
+        log.record("cancel completed", .act(CancelTask(id)))
+        log.record("remove worker", .act(RemoveWorker(worker: "w")))
         let plan = SchedulePlan(try Cron("*/5 * * * *"), plain, skipsOverlap: true)
-        log.record("put schedule", .coordinate(.task(.schedule("s", plan))))
-        log.record("delete schedule", .coordinate(.task(.unschedule("s"))))
-        log.record("delete schedule again", .coordinate(.task(.unschedule("s"))))
+        log.record("put schedule", .act(PutSchedule("s", plan)))
+        log.record("delete schedule", .act(DeleteSchedule("s")))
+        log.record("delete schedule again", .act(DeleteSchedule("s")))
         log.expect(GoldenTranscripts.tasks)
     }
 
     @Test func `job actions keep their bytes`() {
         var log = Transcript()
-        let begun = log.record("begin", .coordinate(.job(.begin(NewJob(.list([[1], [2], [3]]))))))
+        let begun = log.record("begin", .act(BeginJob(NewJob(.list([[1], [2], [3]])))))
         guard case .coordinated(.job(.begun(let id, _))) = begun else {
             Issue.record("\(begun)")
             return
         }
         let tokens: [UInt64] = (0..<3).map { _ in
-            let outcome = log.record("claim", .coordinate(.job(.claim(id, worker: "w"))))
+            let outcome = log.record("claim", .act(ClaimPart(id, worker: "w")))
             return if case .coordinated(.job(.claimed(let part?))) = outcome { part.token } else { 0 }
         }
-        log.record("claim nothing", .coordinate(.job(.claim(id, worker: "w"))))
-        log.record("heartbeat", .coordinate(.job(.heartbeat(id, part: 0, token: tokens[0]))))
-        log.record("complete", .coordinate(.job(.complete(id, part: 0, token: tokens[0], .number, [0x31]))))
+        log.record("claim nothing", .act(ClaimPart(id, worker: "w")))
+        log.record("heartbeat", .act(HeartbeatPart(id, part: 0, token: tokens[0])))
+        log.record("complete", .act(CompletePart(id, part: 0, token: tokens[0], .number, [0x31])))
         log.record(
-            "fail", .coordinate(.job(.fail(id, part: 1, token: tokens[1], reason: [5], isFinal: false))))
-        log.record("release", .coordinate(.job(.release(id, part: 2, token: tokens[2]))))
-        log.record("release again", .coordinate(.job(.release(id, part: 2, token: tokens[2]))))
-        log.record("cancel", .coordinate(.job(.cancel(id))))
+            "fail", .act(FailPart(id, part: 1, token: tokens[1], reason: [5], isFinal: false)))
+        log.record("release", .act(ReleasePart(id, part: 2, token: tokens[2])))
+        log.record("release again", .act(ReleasePart(id, part: 2, token: tokens[2])))
+        log.record("cancel", .act(CancelJob(id)))
         log.expect(GoldenTranscripts.jobs)
     }
 
@@ -170,11 +170,11 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         letter.context = [2]
         log.record(
             "register",
-            .coordinate(.participant(.register(name: "p", home: "n1", moves: true, timeToLive: 9))))
-        log.record("send", .coordinate(.participant(.send(letter))))
-        log.record("acknowledge", .coordinate(.participant(.take(inbox: "p", [1, 2, 3, 4]))))
-        log.record("remove", .coordinate(.participant(.remove(name: "p"))))
-        log.record("send to nobody", .coordinate(.participant(.send(letter))))
+            .act(RegisterParticipant(name: "p", home: "n1", moves: true, timeToLive: 9)))
+        log.record("send", .act(SendLoggedMessage(letter)))
+        log.record("acknowledge", .act(AcknowledgeInbox(inbox: "p", [1, 2, 3, 4])))
+        log.record("remove", .act(RemoveParticipant(name: "p")))
+        log.record("send to nobody", .act(SendLoggedMessage(letter)))
         log.expect(GoldenTranscripts.participants)
     }
 
@@ -189,33 +189,33 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         func text(_ count: Int) -> String { String(repeating: "a", count: count) }
         func names(_ count: Int) -> [String] { (0..<count).map { "n\(100_000 + $0)" } }
         let (election, task, job) = (SeatName(.election, "e"), TaskID(1), JobID(1))
-        check(Limits.seatValueBytes) { .coordinate(.seat(.proclaim(election, token: 1, value: text($0)))) }
-        check(Int(Limits.seatPermits)) { .coordinate(.seat(.configure("s", permits: UInt64($0)))) }
-        check(Limits.nameBytes) { .coordinate(.seat(.configure(text($0), permits: 1))) }
-        check(Limits.taskKinds) { .coordinate(.task(.claim(worker: "w", kinds: names($0), maximum: 1))) }
-        check(Limits.taskClaims) { .coordinate(.task(.claim(worker: "w", kinds: [], maximum: $0))) }
-        check(Limits.taskNoteBytes) { .coordinate(.task(.progress(task, token: 1, bytes($0)))) }
-        check(Limits.taskResultBytes) { .coordinate(.task(.complete(task, token: 1, result: bytes($0)))) }
+        check(Limits.seatValueBytes) { .act(ProclaimValue(election, token: 1, value: text($0))) }
+        check(Int(Limits.seatPermits)) { .act(PutSemaphore("s", permits: UInt64($0))) }
+        check(Limits.nameBytes) { .act(PutSemaphore(text($0), permits: 1)) }
+        check(Limits.taskKinds) { .act(ClaimTasks(worker: "w", kinds: names($0), maximum: 1)) }
+        check(Limits.taskClaims) { .act(ClaimTasks(worker: "w", kinds: [], maximum: $0)) }
+        check(Limits.taskNoteBytes) { .act(ReportTaskProgress(task, token: 1, bytes($0))) }
+        check(Limits.taskResultBytes) { .act(CompleteTask(task, token: 1, result: bytes($0))) }
         check(Limits.taskNoteBytes) {
-            .coordinate(.task(.fail(task, token: 1, reason: bytes($0), isFinal: true)))
+            .act(FailTask(task, token: 1, reason: bytes($0), isFinal: true))
         }
         check(Int(Limits.queueMilliseconds)) {
-            .coordinate(.task(.register(worker: "w", timeToLive: Int64($0), capacity: 1, labels: [])))
+            .act(RegisterWorker(worker: "w", timeToLive: Int64($0), capacity: 1, labels: []))
         }
         check(Limits.workerCapacity) {
-            .coordinate(.task(.register(worker: "w", timeToLive: 1, capacity: $0, labels: [])))
+            .act(RegisterWorker(worker: "w", timeToLive: 1, capacity: $0, labels: []))
         }
         check(Limits.taskLabels) {
-            .coordinate(.task(.register(worker: "w", timeToLive: 1, capacity: 1, labels: names($0))))
+            .act(RegisterWorker(worker: "w", timeToLive: 1, capacity: 1, labels: names($0)))
         }
         check(Limits.partResultBytes) {
-            .coordinate(.job(.complete(job, part: 0, token: 1, .text, bytes($0))))
+            .act(CompletePart(job, part: 0, token: 1, .text, bytes($0)))
         }
         check(Limits.taskNoteBytes) {
-            .coordinate(.job(.fail(job, part: 0, token: 1, reason: bytes($0), isFinal: true)))
+            .act(FailPart(job, part: 0, token: 1, reason: bytes($0), isFinal: true))
         }
         check(Limits.inboxMessages) {
-            .coordinate(.participant(.take(inbox: "p", Array(repeating: 1, count: $0))))
+            .act(AcknowledgeInbox(inbox: "p", Array(repeating: 1, count: $0)))
         }
     }
 }

@@ -43,7 +43,8 @@ private struct BarrierTrial {
         case 75..<78: reset()
         case 78 where random.below(3) == 0: delete()
         case 79..<84: abandon()
-        case 84..<92: store.apply(.lease(.grant(LeaseTerms(id: "l\(random.below(3))", timeToLive: 1 << 40))))
+        case 84..<92:
+            store.apply(.act(GrantLease(LeaseTerms(id: "l\(random.below(3))", timeToLive: 1 << 40))))
         default: store.pass(Int64(random.below(80)))
         }
         checkSettled()
@@ -183,7 +184,7 @@ private struct BarrierTrial {
 
     private mutating func endLease(_ id: String) {
         guard store.keyspace.lease(id) != nil else { return }
-        store.apply(.lease(.revoke(id: id)))
+        store.apply(.act(RevokeLease(id: id)))
         guard var model else { return }
         for member in model.released
         where model.releasedLeases[member] == id && !model.left.contains(member) {
@@ -250,7 +251,7 @@ private struct BarrierTrial {
         }
         #expect(trial.releases > 50 && trial.breaks > 1)
         trial.store.barrier(.delete("b"))
-        for id in ["l0", "l1", "l2"] { trial.store.apply(.lease(.revoke(id: id))) }
+        for id in ["l0", "l1", "l2"] { trial.store.apply(.act(RevokeLease(id: id))) }
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
         #expect(trial.store.deadlines.isEmpty)
     }

@@ -84,7 +84,7 @@ import Testing
 
     @Test func `the end of a lease breaks it for all who wait, until it is reset`() {
         var store = store(3)
-        store.apply(.lease(.grant(LeaseTerms(id: "l", timeToLive: 1000))))
+        store.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1000))))
         let request = store.nextRequest()
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 5000)), id: request)
         store.barrier(.arrive("b", Arrival(member: "w2", lease: "l")))
@@ -109,7 +109,7 @@ import Testing
 
     @Test func `the end of a lease after the release breaks nothing and counts as leaving`() {
         var store = store(2)
-        store.apply(.lease(.grant(LeaseTerms(id: "l", timeToLive: 1000))))
+        store.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1000))))
         store.barrier(.arrive("b", Arrival(member: "w1", lease: "l")))
         store.barrier(.arrive("b", Arrival(member: "w2")))
         let request = store.nextRequest()

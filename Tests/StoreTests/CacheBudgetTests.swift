@@ -22,7 +22,7 @@ extension TimedStore {
 
     fileprivate mutating func finishTask(result: Int) -> TaskID {
         let id = add()
-        task(.complete(id, token: claim()[0].token, result: [UInt8](repeating: 1, count: result)))
+        task(CompleteTask(id, token: claim()[0].token, result: [UInt8](repeating: 1, count: result)))
         return id
     }
 
@@ -87,7 +87,7 @@ extension TimedStore {
         let first = store.apply(increment, key: "small")
         for number in 0..<20 {
             _ = store.add { $0.payload = [UInt8](repeating: 1, count: 8_000) }
-            store.apply(.coordinate(.task(.claim(worker: "w", kinds: [], maximum: 1))), key: "c\(number)")
+            store.apply(.act(ClaimTasks(worker: "w", kinds: [], maximum: 1)), key: "c\(number)")
             #expect(store.keyspace.memoryUsage[.idempotencyRecords] <= 30_000)
         }
         #expect(store.state(ofKey: "c0") == .expired)
@@ -147,7 +147,7 @@ extension TimedStore {
             if step % 100 == 20 { store.set(small) }
             if step % 100 == 70 { store.set(CacheBudget(memoryLimit: 2 << 20)) }
             _ = store.add { $0.payload = [UInt8](repeating: 1, count: step * 997 % 9_000) }
-            store.apply(.coordinate(.task(.claim(worker: "w", kinds: [], maximum: 1))), key: "c\(step % 150)")
+            store.apply(.act(ClaimTasks(worker: "w", kinds: [], maximum: 1)), key: "c\(step % 150)")
             store.apply(.cancel(.id(RequestID(high: 9 << 16, low: UInt64(step)))))
             _ = store.finishTask(result: step * 31 % 5_000)
         }
@@ -171,7 +171,7 @@ extension TimedStore {
     @Test func `schedules add no tasks while memory is full`() throws {
         var store = TimedStore()
         let plan = SchedulePlan(try Cron("* * * * *"), NewTask(kind: "k"), skipsOverlap: false)
-        store.task(.schedule("s", plan))
+        store.task(PutSchedule("s", plan))
         store.set(small.frozen(at: MemoryUsage()))
         store.pass(60_000)
         #expect(store.keyspace.taskCounts.unfinished == 0 && store.keyspace.schedule("s")?.skipped == 1)
@@ -195,15 +195,15 @@ extension TimedStore {
 
     @Test func `payloads count at admission, and results need the reserve until there is a budget`() {
         let bytes = [UInt8](repeating: 1, count: 9_000)
-        #expect(Operation.coordinate(.task(.add(NewTask(kind: "k", payload: bytes)))).storedBytes > 9_000)
+        #expect(Operation.act(AddTask(NewTask(kind: "k", payload: bytes))).storedBytes > 9_000)
         var store = TimedStore()
-        let complete = Operation.coordinate(.task(.complete(TaskID(1), token: 1, result: bytes)))
-        let register = TaskCommand.register(worker: "w", timeToLive: 1_000, capacity: 1, labels: [])
+        let complete = Operation.act(CompleteTask(TaskID(1), token: 1, result: bytes))
+        let register = RegisterWorker(worker: "w", timeToLive: 1_000, capacity: 1, labels: [])
         #expect(store.keyspace.usesReserve(complete))
-        #expect(store.keyspace.usesReserve(.coordinate(.task(register))))
+        #expect(store.keyspace.usesReserve(.act(register)))
         store.set(small)
         store.task(register)
         #expect(!store.keyspace.usesReserve(complete))
-        #expect(!store.keyspace.usesReserve(.coordinate(.task(register))))
+        #expect(!store.keyspace.usesReserve(.act(register)))
     }
 }

@@ -84,7 +84,7 @@ import Testing
         #expect(try restored.row(Array("a".utf8), at: nil).get()?.item == original?.item)
         #expect(restored.revision == keyspace.revision)
 
-        keyspace.lease(.revoke(id: "ends"))
+        keyspace.lease(RevokeLease(id: "ends"))
         hasReturned = keyspace.returnKeys(to: before)
         #expect(hasReturned && keyspace.text() == "a=1 b=1 held=1")
         keyspace.apply(.compact(keyspace.revision), time: 3000)

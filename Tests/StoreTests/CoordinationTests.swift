@@ -50,7 +50,7 @@ import Testing
         var keyspace = Keyspace()
         keyspace.grant("a")
         let frozen = keyspace
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(frozen.lease("a") != nil && keyspace.lease("a") == nil)
         frozen.checkLeases()
         keyspace.checkLeases()
@@ -83,11 +83,11 @@ import Testing
                 .armed(lease.timer, milliseconds: 5_000), .stepped(.lease("a", .granted)),
             ])
         #expect(keyspace.takeNews().isEmpty)
-        keyspace.lease(.renew(id: "a", timeToLive: nil))
+        keyspace.lease(RenewLease(id: "a", timeToLive: nil))
         let timer = keyspace.lease("a")?.timer ?? 0
         #expect(timer > lease.timer)
         #expect(keyspace.takeNews() == [.disarmed(lease.timer), .armed(timer, milliseconds: 5_000)])
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(
             keyspace.takeNews() == [
                 .disarmed(timer), .changed(RowKey(.lease, "a")), .stepped(.lease("a", .revoked)),
@@ -122,7 +122,7 @@ import Testing
 
     @Test func `a firing hits nothing after a renewal`() {
         var (keyspace, timer) = sample()
-        keyspace.lease(.renew(id: "a", timeToLive: nil))
+        keyspace.lease(RenewLease(id: "a", timeToLive: nil))
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
         #expect(keyspace.lease("a") != nil)
         keyspace.checkLeases()
@@ -139,7 +139,7 @@ import Testing
             #expect(remaining(keyspace) == [expected])
         }
         #expect(keyspace.lease("a") != nil, "only a firing ends it")
-        keyspace.lease(.renew(id: "a", timeToLive: 3_000))
+        keyspace.lease(RenewLease(id: "a", timeToLive: 3_000))
         #expect(remaining(keyspace) == [3_000])
         keyspace.checkLeases()
     }
@@ -153,7 +153,7 @@ import Testing
     @Test func `the time of commands decides nothing`() {
         var (keyspace, timer) = sample()
         keyspace.put("k", "v", time: 1_000_000_000)
-        keyspace.lease(.renew(id: "a", timeToLive: nil), time: 2_000_000_000)
+        keyspace.lease(RenewLease(id: "a", timeToLive: nil), time: 2_000_000_000)
         #expect(keyspace.lease("a") != nil)
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
     }
@@ -167,12 +167,14 @@ import Testing
 
     @Test func `commands of timers and leases that no client can mean are malformed`() {
         var keyspace = Keyspace()
-        let wrong: [LeaseCommand] = [
-            .grant(LeaseTerms(timeToLive: 0)), .grant(LeaseTerms(timeToLive: -1)),
-            .grant(LeaseTerms(timeToLive: 1, lockDelay: -1)), .grant(LeaseTerms(id: "", timeToLive: 1)),
-            .grant(LeaseTerms(id: "a\u{0}b", timeToLive: 1)), .grant(LeaseTerms(id: "a\n", timeToLive: 1)),
-            .grant(LeaseTerms(id: String(repeating: "x", count: 101), timeToLive: 1)),
-            .renew(id: "a", timeToLive: -5),
+        let wrong: [any LeaseAction] = [
+            GrantLease(LeaseTerms(timeToLive: 0)), GrantLease(LeaseTerms(timeToLive: -1)),
+            GrantLease(LeaseTerms(timeToLive: 1, lockDelay: -1)),
+            GrantLease(LeaseTerms(id: "", timeToLive: 1)),
+            GrantLease(LeaseTerms(id: "a\u{0}b", timeToLive: 1)),
+            GrantLease(LeaseTerms(id: "a\n", timeToLive: 1)),
+            GrantLease(LeaseTerms(id: String(repeating: "x", count: 101), timeToLive: 1)),
+            RenewLease(id: "a", timeToLive: -5),
         ]
         for command in wrong {
             #expect(keyspace.lease(command) == .refused(.malformedCommand), "\(command)")

@@ -57,7 +57,7 @@ import Testing
         let readers = ["r", "s"].map { Fence(Self.lock, token: scene.token(of: $0)) }
         #expect(scene.campaign("c") == "has it")
         let leader = Fence(SeatName(.election, "e"), token: scene.token(SeatName(.election, "e")))
-        scene.seat(.configure("s", permits: 2))
+        scene.seat(PutSemaphore("s", permits: 2))
         #expect(scene.take("p") == "has it")
         let permit = Fence(SeatName(.semaphore, "s"), token: scene.token(SeatName(.semaphore, "s")))
         #expect(!scene.apply(Self.put("k", "1", behind: readers[0], readers[1], leader, permit)).isRefused)
@@ -105,7 +105,7 @@ import Testing
                 encoded: command.encode(), index: keyspace.appliedIndex.next, term: Term(1))
         }
         func acquire(_ request: UInt64) throws -> UInt64 {
-            let outcome = apply(.coordinate(.seat(.acquire(SeatRequest(Self.lock)))), request)
+            let outcome = apply(.act(AcquireLock(SeatRequest(Self.lock))), request)
             guard case .coordinated(.seat(.granted(let grant))) = outcome else {
                 throw ByteReaderError.malformed
             }
@@ -117,7 +117,7 @@ import Testing
             Issue.record("the write was refused")
             return
         }
-        _ = apply(.coordinate(.seat(.release(Self.lock, token: first))), 3)
+        _ = apply(.act(ReleaseLock(Self.lock, token: first)), 3)
         // It was made while the token was current: so it is told again, though it could not be made now.
         guard case .replayed(.put, RequestID(high: 1, low: 2)) = apply(write, 4, key: "once") else {
             Issue.record("the outcome was forgotten")

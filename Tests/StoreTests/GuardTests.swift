@@ -33,7 +33,7 @@ extension Transaction.Step {
         var scene = SeatScene()
         #expect(scene.lock("w") == "has it" && scene.lock("r", .read, "rw") == "has it")
         #expect(scene.lock("s", .read, "rw") == "has it" && scene.campaign("c") == "has it")
-        scene.seat(.configure("s", permits: 2))
+        scene.seat(PutSemaphore("s", permits: 2))
         #expect(scene.take("p") == "has it")
         let names = [
             SeatName(.lock, "x"), SeatName(.lock, "rw"), SeatName(.election, "e"),
@@ -264,7 +264,7 @@ extension Transaction.Step {
         #expect(scene.lock("b", .write, "two") == "has it")
         #expect(scene.lock("a", lease: "l", wait: 9, "two") == "waits at 1")
         _ = scene.seat(
-            .acquire(SeatRequest(SeatName(.election, "e"), owner: "a", lease: "l")), by: "a")
+            AcquireLock(SeatRequest(SeatName(.election, "e"), owner: "a", lease: "l")), by: "a")
         let (one, e) = (SeatName(.lock, "one"), SeatName(.election, "e"))
         let held = [Fence(one, token: scene.token(one)), Fence(e, token: scene.token(e))]
         #expect(scene.keyspace.fences(ofLease: "l", limit: 9) == held)

@@ -65,17 +65,17 @@ private struct JobTrial {
         switch random.below(100) {
         case 0..<5: begin()
         case 5..<48: claim()
-        case 48..<68: useToken { .complete($0, part: $1, token: $2, $3, [UInt8(truncatingIfNeeded: $2)]) }
+        case 48..<68: useToken { CompletePart($0, part: $1, token: $2, $3, [UInt8(truncatingIfNeeded: $2)]) }
         case 68..<73:
             useToken { id, part, token, _ in
-                .fail(id, part: part, token: token, reason: [1], isFinal: false)
+                FailPart(id, part: part, token: token, reason: [1], isFinal: false)
             }
         case 73:
             useToken { id, part, token, _ in
-                .fail(id, part: part, token: token, reason: [], isFinal: true)
+                FailPart(id, part: part, token: token, reason: [], isFinal: true)
             }
-        case 74..<77: useToken { id, part, token, _ in .release(id, part: part, token: token) }
-        case 77..<82: useToken { id, part, token, _ in .heartbeat(id, part: part, token: token) }
+        case 74..<77: useToken { id, part, token, _ in ReleasePart(id, part: part, token: token) }
+        case 77..<82: useToken { id, part, token, _ in HeartbeatPart(id, part: part, token: token) }
         case 82: cancel()
         case 83..<85: abandon()
         default: pass(Int64(10 + random.below(30) * 10))
@@ -127,7 +127,7 @@ private struct JobTrial {
         guard let id = anyJob(), var job = jobs[id] else { return }
         let (worker, request) = (["w", "v", "u"][random.below(3)], store.nextRequest())
         guard job.state == "running" else {
-            let outcome = store.job(.claim(id, worker: worker), id: request)
+            let outcome = store.job(ClaimPart(id, worker: worker), id: request)
             #expect(outcome == .refused(.job(.finished(id, job.state))))
             return
         }
@@ -172,7 +172,7 @@ private struct JobTrial {
     }
 
     /// Uses one of the newest tokens, valid or not.
-    mutating func useToken(_ make: (JobID, UInt32, UInt64, ResultKind) -> JobCommand) {
+    mutating func useToken(_ make: (JobID, UInt32, UInt64, ResultKind) -> any JobAction) {
         guard !tokens.isEmpty else { return }
         let (id, number, token) = tokens[tokens.count - 1 - random.below(min(10, tokens.count))]
         let kind = random.below(5) == 0 ? ResultKind.text : .number
@@ -184,7 +184,7 @@ private struct JobTrial {
         }
         let place = Int(number)
         if let result = job.parts[place].result {
-            if case .complete = command, result.token == token {
+            if command is CompletePart, result.token == token {
                 #expect(outcome == .coordinated(.job(.done(id, part: number))))
                 seen["repeated", default: 0] += 1
             } else {
@@ -204,26 +204,26 @@ private struct JobTrial {
             return
         }
         switch command {
-        case .complete(_, _, _, _, let result):
+        case let complete as CompletePart:
             if job.new.combination == .sum, kind != .number {
                 #expect(outcome == .refused(.job(.unsuited(id, part: number, .sum, kind))))
                 return
             }
             #expect(outcome == .coordinated(.job(.done(id, part: number))))
             job.parts[place].claims = []
-            job.parts[place].result = (token, result)
+            job.parts[place].result = (token, complete.result)
             if job.done >= Int(job.new.quorum) { job.finish("completed", at: store.now) }
-        case .fail(_, _, _, _, let isFinal):
-            job.endSeat(claim, on: place, hasFailed: true, isFinal: isFinal, at: store.now)
+        case let fail as FailPart:
+            job.endSeat(claim, on: place, hasFailed: true, isFinal: fail.isFinal, at: store.now)
             guard case .coordinated(.job(.failed(_, _, let left))) = outcome else {
                 Issue.record("a valid token was refused: \(outcome)")
                 return
             }
             #expect((left == 0) == (job.state == "failed"))
-        case .release:
+        case is ReleasePart:
             job.endSeat(claim, on: place, hasFailed: false, at: store.now)
             #expect(outcome == .coordinated(.job(.released(id, part: number))))
-        case .heartbeat:
+        case is HeartbeatPart:
             job.parts[place].claims[claim].end = store.now + job.new.timeout
             #expect(outcome.isCoordination)
         default: Issue.record("not about a claim: \(command)")
@@ -233,7 +233,7 @@ private struct JobTrial {
 
     mutating func cancel() {
         guard let id = anyJob(), let job = jobs[id] else { return }
-        let outcome = store.job(.cancel(id))
+        let outcome = store.job(CancelJob(id))
         if ["completed", "failed"].contains(job.state) {
             #expect(outcome == .refused(.job(.finished(id, job.state))))
         } else {
@@ -303,7 +303,7 @@ private struct JobTrial {
         for what in wanted { #expect(trial.seen[what, default: 0] > 0, "\(what) never happened") }
         #expect(trial.forgotten > 20)
         // Whatever is left is called off; then all is forgotten.
-        for id in trial.jobs.keys.sorted() { trial.store.job(.cancel(id)) }
+        for id in trial.jobs.keys.sorted() { trial.store.job(CancelJob(id)) }
         trial.store.pass(2 * Limits.finishedJobMilliseconds)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
         #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)

@@ -4,8 +4,8 @@ import Testing
 @testable import Store
 
 extension TimedStore {
-    @discardableResult mutating func job(_ command: JobCommand, id: RequestID? = nil) -> Outcome {
-        apply(.job(command), id: id)
+    @discardableResult mutating func job(_ command: any JobAction, id: RequestID? = nil) -> Outcome {
+        apply(.act(command), id: id)
     }
 
     /// Begins a job of so many parts, each of which says its own place, and answers its id.
@@ -16,7 +16,7 @@ extension TimedStore {
     mutating func begin(_ parts: NewJob.Parts, _ change: (inout NewJob) -> Void = { _ in }) -> JobID {
         var new = NewJob(parts)
         change(&new)
-        guard case .coordinated(.job(.begun(let id, _))) = job(.begin(new)) else {
+        guard case .coordinated(.job(.begun(let id, _))) = job(BeginJob(new)) else {
             Issue.record("no job was begun")
             return JobID(0)
         }
@@ -24,13 +24,15 @@ extension TimedStore {
     }
 
     mutating func claim(_ job: JobID, _ worker: String = "w", id: RequestID? = nil) -> ClaimedPart? {
-        guard case .coordinated(.job(.claimed(let part))) = self.job(.claim(job, worker: worker), id: id)
+        guard case .coordinated(.job(.claimed(let part))) = self.job(ClaimPart(job, worker: worker), id: id)
         else { return nil }
         return part
     }
 
     @discardableResult mutating func complete(_ part: ClaimedPart?, _ result: [UInt8] = [1]) -> Outcome {
-        job(.complete(part?.job ?? JobID(0), part: part?.part ?? 0, token: part?.token ?? 0, .number, result))
+        job(
+            CompletePart(
+                part?.job ?? JobID(0), part: part?.part ?? 0, token: part?.token ?? 0, .number, result))
     }
 
     func results(_ job: JobID) -> [UInt32: [UInt8]] {
@@ -62,10 +64,10 @@ extension TimedStore {
         }
         #expect(store.keyspace.job(id)?.standing == .completed && store.changed.contains(.job(id)))
         #expect(store.results(id) == [0: [7], 1: [8], 2: [9]], "the first result of each stays")
-        #expect(refusal(store.job(.claim(id, worker: "w"))) == .finished(id, "completed"))
-        #expect(refusal(store.job(.cancel(id))) == .finished(id, "completed"))
+        #expect(refusal(store.job(ClaimPart(id, worker: "w"))) == .finished(id, "completed"))
+        #expect(refusal(store.job(CancelJob(id))) == .finished(id, "completed"))
         #expect(store.complete(parts[1]) == .coordinated(.job(.done(id, part: 1))), "also afterwards")
-        #expect(refusal(store.job(.heartbeat(id, part: 1, token: 1))) == .partDone(id, part: 1))
+        #expect(refusal(store.job(HeartbeatPart(id, part: 1, token: 1))) == .partDone(id, part: 1))
     }
 
     @Test func `a straggler's part goes to a second worker, and the first result wins`() {
@@ -108,7 +110,7 @@ extension TimedStore {
         let id = store.begin(1) { ($0.timeout, $0.backupAfter) = (500, 60_000) }
         let old = store.claim(id)
         store.pass(400)
-        let kept = store.job(.heartbeat(id, part: 0, token: old?.token ?? 0))
+        let kept = store.job(HeartbeatPart(id, part: 0, token: old?.token ?? 0))
         #expect(
             kept
                 == .coordinated(
@@ -119,16 +121,16 @@ extension TimedStore {
         let new = store.claim(id, "v")
         #expect(new?.part == 0 && new?.failures == 1 && new?.isBackup == false)
         for token in [old?.token ?? 0, 0, 99] {
-            for command in [
-                JobCommand.complete(id, part: 0, token: token, .number, [1]),
-                .heartbeat(id, part: 0, token: token), .release(id, part: 0, token: token),
-                .fail(id, part: 0, token: token, reason: [], isFinal: true),
+            for command: any JobAction in [
+                CompletePart(id, part: 0, token: token, .number, [1]),
+                HeartbeatPart(id, part: 0, token: token), ReleasePart(id, part: 0, token: token),
+                FailPart(id, part: 0, token: token, reason: [], isFinal: true),
             ] {
                 #expect(refusal(store.job(command)) == .notHolder(id, part: 0, token: token))
             }
         }
-        #expect(refusal(store.job(.release(id, part: 1, token: 1))) == .partNotFound(id, part: 1, of: 1))
-        #expect(refusal(store.job(.release(JobID(99), part: 0, token: 1))) == .notFound(JobID(99)))
+        #expect(refusal(store.job(ReleasePart(id, part: 1, token: 1))) == .partNotFound(id, part: 1, of: 1))
+        #expect(refusal(store.job(ReleasePart(JobID(99), part: 0, token: 1))) == .notFound(JobID(99)))
         store.complete(new)
         #expect(store.keyspace.job(id)?.standing == .completed)
     }
@@ -138,14 +140,14 @@ extension TimedStore {
         let id = store.begin(3) { $0.maximumAttempts = 2 }
         let first = store.claim(id)
         let reason = Array("no disk".utf8)
-        func fail(_ part: ClaimedPart?, isFinal: Bool = false) -> JobCommand {
-            .fail(id, part: part?.part ?? 9, token: part?.token ?? 0, reason: reason, isFinal: isFinal)
+        func fail(_ part: ClaimedPart?, isFinal: Bool = false) -> any JobAction {
+            FailPart(id, part: part?.part ?? 9, token: part?.token ?? 0, reason: reason, isFinal: isFinal)
         }
         #expect(store.job(fail(first)) == .coordinated(.job(.failed(id, part: 0, attemptsLeft: 1))))
         #expect(store.claim(id)?.part == 1)
         let returned = store.claim(id)
         #expect(returned?.part == 2)
-        store.job(.release(id, part: 2, token: returned?.token ?? 0))
+        store.job(ReleasePart(id, part: 2, token: returned?.token ?? 0))
         let again = store.claim(id)
         #expect(again?.part == 0 && again?.failures == 1)
         #expect(store.claim(id)?.failures == 0, "what was given back has not failed")
@@ -155,7 +157,7 @@ extension TimedStore {
 
         let other = store.begin(2)
         let part = store.claim(other)
-        store.job(.fail(other, part: 0, token: part?.token ?? 0, reason: reason, isFinal: true))
+        store.job(FailPart(other, part: 0, token: part?.token ?? 0, reason: reason, isFinal: true))
         #expect(store.keyspace.job(other)?.standing == .failed(failure), "at once if that is final")
         let late = store.begin(1) { ($0.maximumAttempts, $0.timeout) = (1, 100) }
         _ = store.claim(late)
@@ -171,7 +173,7 @@ extension TimedStore {
         store.pass(100)
         let backup = store.claim(id, "v")
         let failed = store.job(
-            .fail(id, part: 0, token: slow?.token ?? 0, reason: [], isFinal: false))
+            FailPart(id, part: 0, token: slow?.token ?? 0, reason: [], isFinal: false))
         #expect(failed == .coordinated(.job(.failed(id, part: 0, attemptsLeft: 1))))
         store.complete(backup)
         #expect(store.keyspace.job(id)?.standing == .completed)
@@ -187,8 +189,8 @@ extension TimedStore {
         #expect(store.results(id).count == 3)
         let other = store.begin(2)
         let part = store.claim(other)
-        #expect(store.job(.cancel(other)) == .coordinated(.job(.cancelled(other))))
-        #expect(store.job(.cancel(other)) == .coordinated(.job(.cancelled(other))))
+        #expect(store.job(CancelJob(other)) == .coordinated(.job(.cancelled(other))))
+        #expect(store.job(CancelJob(other)) == .coordinated(.job(.cancelled(other))))
         #expect(refusal(store.complete(part)) == .finished(other, "cancelled"))
     }
 
@@ -202,7 +204,7 @@ extension TimedStore {
             for kind in [ResultKind.number, .text, .array, .object, .other] {
                 let id = store.begin(1) { $0.combination = combination }
                 let token = store.claim(id)?.token ?? 0
-                let outcome = store.job(.complete(id, part: 0, token: token, kind, [1]))
+                let outcome = store.job(CompletePart(id, part: 0, token: token, kind, [1]))
                 if suited[combination, default: suited[.count] ?? []].contains(kind) {
                     #expect(outcome == .coordinated(.job(.done(id, part: 0))))
                 } else {
@@ -213,8 +215,8 @@ extension TimedStore {
         }
         let id = store.begin(2) { $0.combination = .concat }
         let parts = [store.claim(id), store.claim(id)].compactMap(\.self)
-        store.job(.complete(id, part: 0, token: parts[0].token, .text, [1]))
-        let mixed = store.job(.complete(id, part: 1, token: parts[1].token, .array, [1]))
+        store.job(CompletePart(id, part: 0, token: parts[0].token, .text, [1]))
+        let mixed = store.job(CompletePart(id, part: 1, token: parts[1].token, .array, [1]))
         #expect(refusal(mixed) == .unsuited(id, part: 1, .concat, .array), "texts and arrays don't mix")
     }
 
@@ -279,33 +281,33 @@ extension TimedStore {
     @Test func `commands are the same after they were written and read, and nonsense is refused`() throws {
         var full = NewJob(.list([[1], [], [2, 3]]))
         (full.combination, full.quorum, full.maximumAttempts) = (.vote, 2, 9)
-        func bad(_ parts: NewJob.Parts, _ change: (inout NewJob) -> Void = { _ in }) -> JobCommand {
+        func bad(_ parts: NewJob.Parts, _ change: (inout NewJob) -> Void = { _ in }) -> any JobAction {
             var new = NewJob(parts)
             change(&new)
-            return .begin(new)
+            return BeginJob(new)
         }
         let range = try #require(SplitRange(from: -1, to: .max, size: 1 << 60))
         let many = try #require(SplitRange(from: 0, to: 10_001, size: 1))
         let id = JobID(7)
-        let good: [JobCommand] = [
-            .begin(full), .begin(NewJob(.range(range))), .claim(id, worker: "w"),
-            .heartbeat(id, part: 1, token: 2), .complete(id, part: 1, token: 2, .array, [3]),
-            .fail(id, part: 1, token: 2, reason: [3], isFinal: true), .release(id, part: 1, token: 2),
-            .cancel(id),
+        let good: [any JobAction] = [
+            BeginJob(full), BeginJob(NewJob(.range(range))), ClaimPart(id, worker: "w"),
+            HeartbeatPart(id, part: 1, token: 2), CompletePart(id, part: 1, token: 2, .array, [3]),
+            FailPart(id, part: 1, token: 2, reason: [3], isFinal: true), ReleasePart(id, part: 1, token: 2),
+            CancelJob(id),
         ]
         let long = [UInt8](repeating: 0, count: Limits.jobPayloadBytes)
-        let none: [JobCommand] = [
+        let none: [any JobAction] = [
             bad(.list([])), bad(.range(many)), bad(.list([long, [1]])), bad(.list([[1]])) { $0.quorum = 2 },
             bad(.list([[1]])) { $0.quorum = 0 }, bad(.list([[1]])) { $0.timeout = 0 },
-            bad(.list([[1]])) { $0.maximumAttempts = 0 }, .claim(id, worker: ""),
-            .complete(id, part: 1, token: 2, .array, long),
+            bad(.list([[1]])) { $0.maximumAttempts = 0 }, ClaimPart(id, worker: ""),
+            CompletePart(id, part: 1, token: 2, .array, long),
         ]
         for (place, command) in (good + none).enumerated() {
             var writer = ByteWriter()
-            CoordinationCommand.job(command).encode(into: &writer)
+            AnyAction(command).encode(into: &writer)
             var reader = ByteReader(writer.take())
             let read = try? CoordinationCommand(reading: &reader)
-            #expect(read == (place < good.count ? .job(command) : nil), "command \(place)")
+            #expect(read == (place < good.count ? .act(AnyAction(command)) : nil), "command \(place)")
         }
         #expect(JobID("j-12") == JobID(12))
         for text in ["j-", "j-012", "12", "t-1", "j--1", "j-99999999999999999999"] {

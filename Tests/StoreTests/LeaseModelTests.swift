@@ -142,7 +142,7 @@ struct NaiveLeases {
     private static func grant(_ run: inout Run) {
         let (id, ttl) = (run.id(), Int64(run.random.below(5) + 1) * 1_000)
         let end = run.random.below(3) == 0 ? LeaseTerms.End.release : .delete
-        let outcome = run.keyspace.lease(.grant(LeaseTerms(id: id, timeToLive: ttl, end: end)))
+        let outcome = run.keyspace.lease(GrantLease(LeaseTerms(id: id, timeToLive: ttl, end: end)))
         if run.model.leases[id] != nil {
             #expect(outcome == .refused(.coordination(.leaseExists(id))))
         } else if case .coordinated(.lease(.granted(let lease))) = outcome {
@@ -158,7 +158,7 @@ struct NaiveLeases {
     private static func renew(_ run: inout Run) {
         let id = run.id()
         let ttl: Int64? = run.random.below(2) == 0 ? nil : Int64(run.random.below(5) + 1) * 1_000
-        let outcome = run.keyspace.lease(.renew(id: id, timeToLive: ttl))
+        let outcome = run.keyspace.lease(RenewLease(id: id, timeToLive: ttl))
         guard var lease = run.model.leases[id] else {
             #expect(outcome == .refused(.coordination(.leaseNotFound(id))))
             return
@@ -177,7 +177,7 @@ struct NaiveLeases {
 
     private static func revoke(_ run: inout Run) {
         let id = run.id()
-        let outcome = run.keyspace.lease(.revoke(id: id))
+        let outcome = run.keyspace.lease(RevokeLease(id: id))
         guard run.model.leases[id] != nil else {
             #expect(outcome == .refused(.coordination(.leaseNotFound(id))))
             return

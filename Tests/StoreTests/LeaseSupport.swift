@@ -5,15 +5,15 @@ import Testing
 
 extension Keyspace {
     /// Carries out a command on leases as the next log entry.
-    @discardableResult mutating func lease(_ command: LeaseCommand, time: Int64 = 1000) -> Outcome {
-        apply(.coordinate(.lease(command)), time: time)
+    @discardableResult mutating func lease(_ command: any LeaseAction, time: Int64 = 1000) -> Outcome {
+        apply(.act(command), time: time)
     }
 
     /// Grants a lease with this id, which is free.
     @discardableResult mutating func grant(
         _ id: String, ttl: Int64 = 10_000, end: LeaseTerms.End = .delete
     ) -> Lease {
-        let outcome = lease(.grant(LeaseTerms(id: id, timeToLive: ttl, end: end)))
+        let outcome = lease(GrantLease(LeaseTerms(id: id, timeToLive: ttl, end: end)))
         guard case .coordinated(.lease(.granted(let lease))) = outcome else {
             preconditionFailure("no lease: \(outcome)")
         }
@@ -116,16 +116,15 @@ extension CommandTests {
         .leasedPut(key: key, value: [1], guard: .absent, returnPrevious: true, lease: .existing("web é")),
         .leasedPut(key: key, value: [], guard: nil, returnPrevious: false, lease: .kept),
         .leasedPut(key: key, value: [7], guard: nil, returnPrevious: false, lease: .own(milliseconds: .max)),
-        .coordinate(.lease(.grant(LeaseTerms(timeToLive: 1)))),
-        .coordinate(
-            .lease(
-                .grant(
-                    LeaseTerms(
-                        id: "é 1", timeToLive: 86_400_000, end: .release, lockDelay: 5_000, name: "n",
-                        meta: "{}")))),
-        .coordinate(.lease(.renew(id: "a", timeToLive: nil))),
-        .coordinate(.lease(.renew(id: "a", timeToLive: 1_000))),
-        .coordinate(.lease(.revoke(id: "a"))),
+        .act(GrantLease(LeaseTerms(timeToLive: 1))),
+        .act(
+            GrantLease(
+                LeaseTerms(
+                    id: "é 1", timeToLive: 86_400_000, end: .release, lockDelay: 5_000, name: "n",
+                    meta: "{}"))),
+        .act(RenewLease(id: "a", timeToLive: nil)),
+        .act(RenewLease(id: "a", timeToLive: 1_000)),
+        .act(RevokeLease(id: "a")),
         .coordinate(.timers(.fire(term: Term(300), [1, 2, .max]))),
         .coordinate(.timers(.fire(term: Term(0), []))),
         .coordinate(.timers(.elapsed(term: Term(3), [.init(number: 9, milliseconds: 0)]))),

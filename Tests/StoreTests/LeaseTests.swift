@@ -8,7 +8,7 @@ import Testing
         var keyspace = Keyspace()
         keyspace.put("k", "1")
         let outcome = keyspace.lease(
-            .grant(LeaseTerms(timeToLive: 5_000, lockDelay: 3, name: "n", meta: "m")), time: 7_000)
+            GrantLease(LeaseTerms(timeToLive: 5_000, lockDelay: 3, name: "n", meta: "m")), time: 7_000)
         guard case .coordinated(.lease(.granted(let lease))) = outcome else {
             Issue.record("\(outcome)")
             return
@@ -20,7 +20,7 @@ import Testing
         #expect(keyspace.revision == Revision(2), "a lease is no key: the revision stays")
         #expect(keyspace.grant("web 1").id == "web 1")
         #expect(
-            keyspace.lease(.grant(LeaseTerms(id: "web 1", timeToLive: 1)))
+            keyspace.lease(GrantLease(LeaseTerms(id: "web 1", timeToLive: 1)))
                 == .refused(.coordination(.leaseExists("web 1"))))
         keyspace.checkLeases()
     }
@@ -30,7 +30,8 @@ import Testing
         keyspace.grant("l-2")
         keyspace.grant("l-3")
         guard
-            case .coordinated(.lease(.granted(let lease))) = keyspace.lease(.grant(LeaseTerms(timeToLive: 1)))
+            case .coordinated(.lease(.granted(let lease))) = keyspace.lease(
+                GrantLease(LeaseTerms(timeToLive: 1)))
         else {
             Issue.record("no lease")
             return
@@ -42,8 +43,8 @@ import Testing
     @Test func `what is not there can't be renewed, revoked or put under`() {
         var keyspace = Keyspace()
         let refusal = Outcome.refused(.coordination(.leaseNotFound("a")))
-        #expect(keyspace.lease(.renew(id: "a", timeToLive: 1)) == refusal)
-        #expect(keyspace.lease(.revoke(id: "a")) == refusal)
+        #expect(keyspace.lease(RenewLease(id: "a", timeToLive: 1)) == refusal)
+        #expect(keyspace.lease(RevokeLease(id: "a")) == refusal)
         #expect(keyspace.put("k", "v", under: .existing("a")) == refusal)
         #expect(keyspace.count == 0 && keyspace.revision == Revision(1))
         #expect(keyspace.takeNews().isEmpty)
@@ -57,7 +58,7 @@ import Testing
         keyspace.put("c", "1")
         #expect(keyspace.keys(under: "a") == ["b", "m", "z"])
         #expect(
-            keyspace.lease(.revoke(id: "a"))
+            keyspace.lease(RevokeLease(id: "a"))
                 == .coordinated(.lease(.revoked(keys: 3, holds: 0, revision: Revision(6)))))
         #expect(keyspace.text() == "c=1")
         #expect(keyspace.changeText(from: 6) == "6:-b(a) 6:-m(a) 6:-z(a)")
@@ -81,7 +82,7 @@ import Testing
         var keyspace = Keyspace()
         keyspace.grant("a")
         #expect(
-            keyspace.lease(.revoke(id: "a"))
+            keyspace.lease(RevokeLease(id: "a"))
                 == .coordinated(.lease(.revoked(keys: 0, holds: 0, revision: Revision(1)))))
     }
 
@@ -120,11 +121,11 @@ import Testing
         keyspace.put("k", "2", under: .existing("b"))
         #expect(keyspace.lease(ofKey: "k") == "b" && keyspace.keys(under: "b") == ["k"])
         #expect(keyspace.keys(under: "a").isEmpty)
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(keyspace.text() == "k=2")
         keyspace.put("k", "3")
         #expect(keyspace.lease(ofKey: "k") == nil && keyspace.keys(under: "b").isEmpty)
-        keyspace.lease(.revoke(id: "b"))
+        keyspace.lease(RevokeLease(id: "b"))
         #expect(keyspace.text() == "k=3")
         keyspace.checkLeases()
     }
@@ -137,9 +138,9 @@ import Testing
         keyspace.put("k", "1", under: .existing(composed))
         keyspace.put("k", "2", under: .existing(decomposed))
         keyspace.checkLeases()
-        keyspace.lease(.revoke(id: composed))
+        keyspace.lease(RevokeLease(id: composed))
         #expect(keyspace.text() == "k=2")
-        keyspace.lease(.revoke(id: decomposed))
+        keyspace.lease(RevokeLease(id: decomposed))
         #expect(keyspace.text() == "")
         keyspace.checkLeases()
     }
@@ -160,7 +161,7 @@ import Testing
         }
         #expect(free.lease == nil)
         keyspace.checkLeases()
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(keyspace.text() == "j=2")
     }
 
@@ -186,7 +187,7 @@ import Testing
         #expect(keyspace.keys(under: "a").isEmpty)
         #expect(keyspace.leases(limit: 9).map(\.id) == ["a"], "the lease of its own has ended with its key")
         let left = keyspace.count
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(keyspace.count == left)
         keyspace.checkLeases()
     }
@@ -270,10 +271,10 @@ import Testing
         var (keyspace, id, timer) = sample()
         keyspace.put("k", "2", under: .kept)
         #expect(keyspace.lease(ofKey: "k") == id && keyspace.lease(id)?.timer == timer)
-        keyspace.lease(.renew(id: id, timeToLive: 9_000))
+        keyspace.lease(RenewLease(id: id, timeToLive: 9_000))
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
         keyspace.checkLeases()
-        keyspace.lease(.revoke(id: id))
+        keyspace.lease(RevokeLease(id: id))
         #expect(keyspace.count == 0 && keyspace.coordination.count == 0)
     }
 
@@ -296,13 +297,13 @@ import Testing
         let bytes = keyspace.coordination.byteCount
         keyspace.coordination.byteCount = Limits.coordinationBytes
         let full = Outcome.refused(.coordination(.full))
-        #expect(keyspace.lease(.grant(LeaseTerms(timeToLive: 1))) == full)
+        #expect(keyspace.lease(GrantLease(LeaseTerms(timeToLive: 1))) == full)
         #expect(keyspace.put("j", "1", under: .own(milliseconds: 1)) == full)
         #expect(keyspace.put("j", "1", under: .existing("a")) == full)
         #expect(keyspace.count == 1 && keyspace.revision == Revision(2))
-        keyspace.lease(.renew(id: "a", timeToLive: nil))
+        keyspace.lease(RenewLease(id: "a", timeToLive: nil))
         keyspace.put("j", "1")
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(keyspace.text() == "j=1")
         keyspace.coordination.byteCount -= Limits.coordinationBytes - bytes
         #expect(keyspace.coordination.byteCount == 0)
@@ -359,7 +360,7 @@ import Testing
         var keyspace = Keyspace()
         let meta = String(repeating: "m", count: 4_000)
         for number in 0..<300 {
-            keyspace.lease(.grant(LeaseTerms(id: "lease\(number)", timeToLive: 1_000, meta: meta)))
+            keyspace.lease(GrantLease(LeaseTerms(id: "lease\(number)", timeToLive: 1_000, meta: meta)))
             keyspace.put("key\(number)", "v", under: .existing("lease\(number)"))
         }
         var writer = CheckpointWriter(keyspace, cluster: ClusterID(1))

@@ -14,7 +14,7 @@ extension TimedStore {
             body: Array(text.utf8), timeToLive: timeToLive)
         guard
             case .coordinated(.participant(.sent(let deliveries))) = apply(
-                .participant(.send(letter)), id: id)
+                .act(SendLoggedMessage(letter)), id: id)
         else { return nil }
         return deliveries
     }
@@ -22,13 +22,13 @@ extension TimedStore {
     fileprivate mutating func take(_ numbers: [UInt64], from inbox: String) -> Int? {
         guard
             case .coordinated(.participant(.taken(let count))) = apply(
-                .participant(.take(inbox: inbox, numbers)))
+                .act(AcknowledgeInbox(inbox: inbox, numbers)))
         else { return nil }
         return count
     }
 
     fileprivate mutating func enter(_ name: String, for timeToLive: Int64 = 1_000_000_000) {
-        apply(.participant(.register(name: name, home: "n1", moves: false, timeToLive: timeToLive)))
+        apply(.act(RegisterParticipant(name: name, home: "n1", moves: false, timeToLive: timeToLive)))
     }
 
     fileprivate func texts(_ inbox: String) -> [String] {
@@ -80,13 +80,13 @@ extension TimedStore {
         var letter = LoggedLetter(
             to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "c", body: [1], timeToLive: 9)
         letter.context = [7, 8]
-        for _ in 0..<3 { store.apply(.participant(.send(letter))) }
+        for _ in 0..<3 { store.apply(.act(SendLoggedMessage(letter))) }
         let messages = store.keyspace.loggedMessages(in: "n1", limit: 9) { _ in true }
         #expect(messages.map(\.context) == [[7, 8], [7, 8], [7, 8]])
         let later = store.keyspace.loggedMessages(in: "n1", after: messages[1].number, limit: 9) { _ in true }
         #expect(later == [messages[2]])
         letter.context = [UInt8](repeating: 0, count: Limits.messageContextBytes + 1)
-        let refused = store.apply(.participant(.send(letter)))
+        let refused = store.apply(.act(SendLoggedMessage(letter)))
         #expect(refused == .refused(.malformedCommand) && store.keyspace.loggedCount(in: "n1") == 3)
     }
 
@@ -99,7 +99,7 @@ extension TimedStore {
         let before = store.keyspace.coordination.count
         let letter = LoggedLetter(
             to: [.init(inbox: "nobody", isNode: false)], sender: "s", channel: "c", body: [], timeToLive: 1)
-        let refused = store.apply(.participant(.send(letter)))
+        let refused = store.apply(.act(SendLoggedMessage(letter)))
         #expect(refused == .refused(.coordination(.participant(.notFound("nobody")))))
         #expect(store.keyspace.coordination.count == before)
     }
@@ -147,7 +147,7 @@ extension TimedStore {
         let full = LoggedLetter(
             to: [.init(inbox: "a", isNode: false)], sender: "s", channel: "c", body: Array(big.utf8),
             timeToLive: 1)
-        let refused = store.apply(.participant(.send(full)))
+        let refused = store.apply(.act(SendLoggedMessage(full)))
         #expect(refused == .refused(.coordination(.participant(.inboxFull("a")))))
         let both = store.send(big, to: ["a", "b"])
         #expect(both?.first == .refused && store.texts("b").count == 1)
@@ -209,24 +209,24 @@ extension TimedStore {
     }
 
     @Test func `what is not well formed is refused`() throws {
-        func letter(_ names: [String], _ time: Int64 = 1, sender: String = "s") -> ParticipantCommand {
-            .send(
+        func letter(_ names: [String], _ time: Int64 = 1, sender: String = "s") -> any ParticipantAction {
+            SendLoggedMessage(
                 LoggedLetter(
                     to: names.map { .init(inbox: $0, isNode: false) }, sender: sender, channel: "c", body: [],
                     timeToLive: time))
         }
-        for command in [
+        for command: any ParticipantAction in [
             letter([]), letter([""]), letter([String](repeating: "a", count: 129)), letter(["a"], 0),
             letter(["a"], Limits.messageMilliseconds + 1),
-            letter(["a"], sender: String(repeating: "x", count: 257)), .take(inbox: "", [1]),
-            .take(inbox: "a", []),
+            letter(["a"], sender: String(repeating: "x", count: 257)), AcknowledgeInbox(inbox: "", [1]),
+            AcknowledgeInbox(inbox: "a", []),
         ] {
             var writer = ByteWriter()
-            command.encode(into: &writer)
+            AnyAction(command).encode(into: &writer)
             let bytes = writer.take()
             #expect(throws: ByteReaderError.self) {
                 var reader = ByteReader(bytes)
-                _ = try ParticipantCommand(reading: &reader)
+                _ = try CoordinationCommand(reading: &reader)
             }
         }
     }

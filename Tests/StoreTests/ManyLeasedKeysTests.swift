@@ -54,7 +54,7 @@ import Testing
         keyspace.put("t/4", "2", under: .existing("a"))
         if sweepsFirst { _ = sweep(&keyspace) }
         keyspace.fire([own.timer])
-        keyspace.lease(.revoke(id: "a"))
+        keyspace.lease(RevokeLease(id: "a"))
         #expect(try keyspace.range(.all).get().items.map { string($0.key) } == ["t/0", "t/1", "t/2"])
         _ = sweep(&keyspace)
         keyspace.checkLeases()
@@ -71,7 +71,7 @@ import Testing
                 key: [key], value: [key], guard: nil, returnPrevious: false, lease: .existing("r"))
             keyspace.apply(.typed("text/html", put))
         }
-        keyspace.lease(.revoke(id: "r"))
+        keyspace.lease(RevokeLease(id: "r"))
         let row = try #require(try keyspace.row(Array("a".utf8), at: nil).get())
         #expect(row.type == "text/html" && row.lease == nil && row.version == 2)
         #expect(keyspace.backlog.wasteCount == (deletionsAtOnce == 100 ? 0 : 3))

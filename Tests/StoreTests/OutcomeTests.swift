@@ -132,12 +132,12 @@ import Testing
     // MARK: Requests that wait
 
     static func acquire(_ owner: String, wait: Int64 = 60_000) -> Operation {
-        .coordinate(.seat(.acquire(SeatRequest(SeatName(.lock, "x"), owner: owner, wait: wait))))
+        .act(AcquireLock(SeatRequest(SeatName(.lock, "x"), owner: owner, wait: wait)))
     }
 
     private static func release(_ outcome: Outcome?) throws -> Operation {
         guard case .coordinated(.seat(.granted(let grant))) = outcome else { throw Missing() }
-        return .coordinate(.seat(.release(SeatName(.lock, "x"), token: grant.token)))
+        return .act(ReleaseLock(SeatName(.lock, "x"), token: grant.token))
     }
 
     private struct Missing: Error {}

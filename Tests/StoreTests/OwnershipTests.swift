@@ -13,9 +13,9 @@ private func put(_ key: String, under lease: LeaseChoice) -> Store.Operation {
     .leasedPut(key: Array(key.utf8), value: [1], guard: nil, returnPrevious: false, lease: lease)
 }
 
-private func renew(_ id: String) -> Store.Operation { .coordinate(.lease(.renew(id: id, timeToLive: nil))) }
-private func revoke(_ id: String) -> Store.Operation { .coordinate(.lease(.revoke(id: id))) }
-private func acquire(_ request: SeatRequest) -> Store.Operation { .coordinate(.seat(.acquire(request))) }
+private func renew(_ id: String) -> Store.Operation { .act(RenewLease(id: id, timeToLive: nil)) }
+private func revoke(_ id: String) -> Store.Operation { .act(RevokeLease(id: id)) }
+private func acquire(_ request: SeatRequest) -> Store.Operation { .act(AcquireLock(request)) }
 
 extension GuardedStore {
     fileprivate init(level: FormatLevel) {
@@ -29,7 +29,7 @@ extension GuardedStore {
         let terms = LeaseTerms(id: id, timeToLive: 60_000, name: "secret")
         var granted: String?
         if case .coordinated(.lease(.granted(let lease))) = apply(
-            .coordinate(.lease(.grant(terms))), by: user)
+            .act(GrantLease(terms)), by: user)
         {
             granted = lease.id
         }
@@ -82,10 +82,10 @@ extension GuardedStore {
         for use in [acquire(SeatRequest(deploy, lease: id)), renew(id), revoke(id)] {
             #expect(store.apply(use, by: "ann").denial == nil, "\(use)")
         }
-        let named = Store.Operation.coordinate(.lease(.grant(LeaseTerms(id: "x", timeToLive: 9_000))))
+        let named = Store.Operation.act(GrantLease(LeaseTerms(id: "x", timeToLive: 9_000)))
         #expect(store.apply(named, by: "ann").isDenied)
         store.add("ann", [grant(.acquire, to: "locks:deploy"), grant(.acquire, to: "leases", deny: true)])
-        #expect(store.apply(.coordinate(.lease(.grant(LeaseTerms(timeToLive: 9_000)))), by: "ann").isDenied)
+        #expect(store.apply(.act(GrantLease(LeaseTerms(timeToLive: 9_000))), by: "ann").isDenied)
     }
 
     @Test func `pass from a waiter to the lease of its lock`() throws {
@@ -205,7 +205,7 @@ extension GuardedStore {
     private func add(_ kind: String, after: [TaskID] = []) -> Store.Operation {
         var task = NewTask(kind: kind, payload: [])
         (task.dedupe, task.after) = ("order-17", after)
-        return .coordinate(.task(.add(task)))
+        return .act(AddTask(task))
     }
 
     @Test(arguments: [(FormatLevel.users, 1), (.owners, 2)])
@@ -224,7 +224,7 @@ extension GuardedStore {
         #expect(
             store.apply(add("own", after: [id]), by: "ann").denial
                 == .denied(user: "ann", .read, .tasks, name: []))
-        let cancel = Store.Operation.coordinate(.task(.cancel(id)))
+        let cancel = Store.Operation.act(CancelTask(id))
         #expect(store.apply(cancel, by: "ann").denial == .denied(user: "ann", .write, .tasks, name: []))
     }
 

@@ -4,15 +4,15 @@ import Testing
 @testable import Store
 
 extension TimedStore {
-    @discardableResult fileprivate mutating func participant(_ command: ParticipantCommand) -> Outcome {
-        apply(.participant(command))
+    @discardableResult fileprivate mutating func participant(_ command: any ParticipantAction) -> Outcome {
+        apply(.act(command))
     }
 
     fileprivate mutating func enter(
         _ name: String, at home: String = "n1", moves: Bool = false, for timeToLive: Int64 = 1_000
     ) -> (participant: Participant, lease: Lease, isNew: Bool)? {
         let outcome = participant(
-            .register(name: name, home: home, moves: moves, timeToLive: timeToLive))
+            RegisterParticipant(name: name, home: home, moves: moves, timeToLive: timeToLive))
         guard case .coordinated(.participant(.registered(let participant, let lease, let isNew))) = outcome
         else { return nil }
         return (participant, lease, isNew)
@@ -48,11 +48,11 @@ extension TimedStore {
         #expect(moved?.participant.lease == first?.participant.lease)
         #expect(store.changed.compactMap(\.participant) == ["a"])
         store.changed = []
-        #expect(store.participant(.remove(name: "a")) == .coordinated(.participant(.removed("a"))))
+        #expect(store.participant(RemoveParticipant(name: "a")) == .coordinated(.participant(.removed("a"))))
         #expect(store.keyspace.leases(limit: 9).isEmpty)
         #expect(store.changed.compactMap(\.participant) == ["a"])
         #expect(
-            store.participant(.remove(name: "a"))
+            store.participant(RemoveParticipant(name: "a"))
                 == .refused(.coordination(.participant(.notFound("a")))))
         #expect(store.enter("a")?.isNew == true)
     }
@@ -66,17 +66,18 @@ extension TimedStore {
     }
 
     @Test func `what is not well formed is refused`() throws {
-        for command in [
-            ParticipantCommand.register(name: "", home: "n1", moves: false, timeToLive: 1),
-            .register(name: "a", home: "", moves: false, timeToLive: 1),
-            .register(name: "a", home: "n1", moves: true, timeToLive: 0), .remove(name: "a\u{0}"),
+        for command: any ParticipantAction in [
+            RegisterParticipant(name: "", home: "n1", moves: false, timeToLive: 1),
+            RegisterParticipant(name: "a", home: "", moves: false, timeToLive: 1),
+            RegisterParticipant(name: "a", home: "n1", moves: true, timeToLive: 0),
+            RemoveParticipant(name: "a\u{0}"),
         ] {
             var writer = ByteWriter()
-            command.encode(into: &writer)
+            AnyAction(command).encode(into: &writer)
             let bytes = writer.take()
             #expect(throws: ByteReaderError.self) {
                 var reader = ByteReader(bytes)
-                _ = try ParticipantCommand(reading: &reader)
+                _ = try CoordinationCommand(reading: &reader)
             }
         }
     }

@@ -15,9 +15,9 @@ import Testing
         (.transaction(Transaction(then: [delete])), false),
         (.transaction(Transaction(then: [delete], otherwise: [put])), true),
         (.transaction(Transaction(then: [.transaction(Transaction(then: [put]))])), true),
-        (.coordinate(.lease(.grant(LeaseTerms(timeToLive: 1_000)))), true),
-        (.coordinate(.lease(.renew(id: "a", timeToLive: nil))), false),
-        (.coordinate(.lease(.revoke(id: "a"))), false), (.coordinate(.queue(.purge("q"))), false),
+        (.act(GrantLease(LeaseTerms(timeToLive: 1_000))), true),
+        (.act(RenewLease(id: "a", timeToLive: nil)), false),
+        (.act(RevokeLease(id: "a")), false), (.coordinate(.queue(.purge("q"))), false),
         (.fenced([Fence(SeatName(.lock, "l"), token: 1)], .deleteRange(.all)), false),
     ])
     func `what frees room or keeps something alive needs none`(_ operation: Operation, _ needsRoom: Bool) {

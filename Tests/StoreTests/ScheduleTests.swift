@@ -28,7 +28,7 @@ import Testing
 
     @Test func `a task is added at each time, also after a restart`() throws {
         var store = store(at: "2026-12-18 10:03:20")
-        let made = store.task(.schedule("s", try plan("*/5 * * * *")))
+        let made = store.task(PutSchedule("s", try plan("*/5 * * * *")))
         guard case .coordinated(.task(.scheduled(let schedule, isNew: true))) = made else {
             Issue.record("\(made)")
             return
@@ -43,15 +43,15 @@ import Testing
         let known = try #require(store.keyspace.schedule("s"))
         #expect(known.next == wallTime("2026-12-18 10:20") && known.skipped == 0)
         #expect(known.last?.time == wallTime("2026-12-18 10:15"))
-        #expect(store.task(.unschedule("s")) == .coordinated(.task(.unscheduled("s"))))
-        #expect(store.task(.unschedule("s")) == .refused(.task(.scheduleNotFound("s"))))
+        #expect(store.task(DeleteSchedule("s")) == .coordinated(.task(.unscheduled("s"))))
+        #expect(store.task(DeleteSchedule("s")) == .refused(.task(.scheduleNotFound("s"))))
         store.pass(3 * Limits.finishedTaskMilliseconds)
         #expect(times(store).count == 3 && store.deadlines.isEmpty)
     }
 
     @Test func `a clock that is set back repeats nothing, one that is set forward makes up for one`() throws {
         var store = store(at: "2026-12-18 10:03:20")
-        store.task(.schedule("s", try plan("*/5 * * * *")))
+        store.task(PutSchedule("s", try plan("*/5 * * * *")))
         store.pass(2 * minute)
         store.clockOffset -= 20 * minute
         store.pass(19 * minute)
@@ -65,9 +65,9 @@ import Testing
 
     @Test func `while the clock stands still it is looked at now and then`() throws {
         var store = store(at: "2026-12-18 10:04:59")
-        store.task(.schedule("s", try plan("5 10 * * *")))
+        store.task(PutSchedule("s", try plan("5 10 * * *")))
         store.pass(990)
-        store.task(.heartbeat(TaskID(1), token: 1))
+        store.task(HeartbeatTask(TaskID(1), token: 1))
         store.clockOffset -= 10 * minute
         let before = store.keyspace.appliedIndex.rawValue
         store.pass(minute)
@@ -78,8 +78,8 @@ import Testing
 
     @Test func `of what was missed while all nodes were down the latest counts`() throws {
         var store = store(at: "2026-12-18 10:00:30")
-        store.task(.schedule("s", try plan("* * * * *")))
-        store.task(.schedule("rare", try plan("0 12 1 1 *", "r")))
+        store.task(PutSchedule("s", try plan("* * * * *")))
+        store.task(PutSchedule("rare", try plan("0 12 1 1 *", "r")))
         store.clockOffset += 24 * 60 * minute
         store.pass(minute)
         #expect(times(store).count == 1)
@@ -88,24 +88,24 @@ import Testing
 
     @Test func `with skip there is no second task while the last one is not finished`() throws {
         var store = store(at: "2026-12-18 10:00:30")
-        store.task(.schedule("s", try plan("* * * * *", skipsOverlap: true)))
+        store.task(PutSchedule("s", try plan("* * * * *", skipsOverlap: true)))
         store.pass(3 * minute)
         #expect(times(store) == ["10:01:00"] && store.keyspace.schedule("s")?.skipped == 2)
         let claim = store.claim()[0]
-        store.task(.complete(claim.id, token: claim.token, result: []))
+        store.task(CompleteTask(claim.id, token: claim.token, result: []))
         store.pass(minute)
         #expect(times(store) == ["10:01:00", "10:04:00"])
     }
 
     @Test func `a change keeps the next time if the times stay, and misses nothing`() throws {
         var store = store(at: "2026-12-18 10:00:30")
-        store.task(.schedule("s", try plan("* * * * *")))
+        store.task(PutSchedule("s", try plan("* * * * *")))
         // Due, but its timer has not fired yet.
         store.clockOffset += 30_000
-        store.task(.schedule("s", try plan("* * * * *", "other")))
+        store.task(PutSchedule("s", try plan("* * * * *", "other")))
         store.pass(10)
         #expect(times(store, "other") == ["10:01:00"])
-        store.task(.schedule("s", try plan("*/2 * * * *", "other")))
+        store.task(PutSchedule("s", try plan("*/2 * * * *", "other")))
         store.pass(59_000)
         #expect(times(store, "other").count == 1)
         store.pass(2_000)
@@ -116,7 +116,7 @@ import Testing
 
     @Test func `many that are due at once all add their tasks`() throws {
         var store = store(at: "2026-12-18 10:00:30")
-        for number in 0..<200 { store.task(.schedule("s\(number)", try plan("@hourly"))) }
+        for number in 0..<200 { store.task(PutSchedule("s\(number)", try plan("@hourly"))) }
         store.pass(60 * minute)
         #expect(times(store).count == 200 && Set(times(store)) == ["11:00:00"])
         let isSame = try store.restore()
@@ -128,18 +128,18 @@ import Testing
         late.task.start = .at(WallTime(milliseconds: 5))
         var long = try plan("* * * * *")
         long.task.payload = [UInt8](repeating: 0, count: Limits.schedulePayloadBytes + 1)
-        let good: [TaskCommand] = [
-            .schedule("a", try plan("@daily", skipsOverlap: true)),
-            .schedule("é", try plan("1-5/2 * * jan 7")),
-            .unschedule("a"),
+        let good: [any TaskAction] = [
+            PutSchedule("a", try plan("@daily", skipsOverlap: true)),
+            PutSchedule("é", try plan("1-5/2 * * jan 7")),
+            DeleteSchedule("a"),
         ]
-        let bad: [TaskCommand] = [.schedule("a", late), .schedule("a", long), .unschedule("")]
+        let bad: [any TaskAction] = [PutSchedule("a", late), PutSchedule("a", long), DeleteSchedule("")]
         for (place, command) in (good + bad).enumerated() {
             var writer = ByteWriter()
-            CoordinationCommand.task(command).encode(into: &writer)
+            AnyAction(command).encode(into: &writer)
             var reader = ByteReader(writer.take())
             let read = try? CoordinationCommand(reading: &reader)
-            #expect(read == (place < good.count ? .task(command) : nil), "\(place)")
+            #expect(read == (place < good.count ? .act(AnyAction(command)) : nil), "\(place)")
         }
     }
 }

@@ -49,21 +49,21 @@ struct SeatModelTests {
                 model.acquire(
                     request, next, leaseExists: request.lease.map { keyspace.lease($0) != nil } ?? true)
                 let id = next
-                let outcome = apply(.coordinate(.seat(.acquire(request))))
+                let outcome = apply(.act(AcquireLock(request)))
                 if case .coordinated(.seat(.waiting)) = outcome { waiting.insert(id) }
             case 9...11: release()
             case 12:
                 let permits = UInt64(1 + random.below(5))
                 model.things[Self.names[3], default: .init()].permits = permits
-                _ = apply(.coordinate(.seat(.configure("a", permits: permits))))
+                _ = apply(.act(PutSemaphore("a", permits: permits)))
             case 13:
                 let terms = LeaseTerms(
                     id: "l\(random.below(4))", timeToLive: 5000, lockDelay: random.below(2) == 0 ? 0 : 300)
-                _ = apply(.coordinate(.lease(.grant(terms))))
+                _ = apply(.act(GrantLease(terms)))
             case 14:
                 let lease = "l\(random.below(4))"
                 model.end { $0.lease == lease }
-                _ = apply(.coordinate(.lease(.revoke(id: lease))))
+                _ = apply(.act(RevokeLease(id: lease)))
             case 15, 16: fire(1 + random.below(3))
             case 17: abandon()
             case 18 where random.below(4) == 0: clear(Self.names[random.below(Self.names.count)])
@@ -79,10 +79,10 @@ struct SeatModelTests {
             guard let grant = holders.isEmpty ? nil : holders[random.below(holders.count)] else { return }
             let request = keyspace.hold(name, grant.token)?.request.low
             model.end { $0.request == request }
-            let first = apply(.coordinate(.seat(.release(name, token: grant.token))))
+            let first = apply(.act(ReleaseLock(name, token: grant.token)))
             #expect(first == .coordinated(.seat(.released(true))))
             model.settle()
-            let again = apply(.coordinate(.seat(.release(name, token: grant.token))))
+            let again = apply(.act(ReleaseLock(name, token: grant.token)))
             #expect(again == .coordinated(.seat(.released(false))))
         }
 
@@ -103,7 +103,7 @@ struct SeatModelTests {
                 model.things[name]?.holders = []
                 model.things[name]?.delay = nil
             }
-            _ = apply(.coordinate(.seat(.clear(name))))
+            _ = apply(.act(BreakLock(name)))
         }
 
         /// Lets some timers run out at once.

@@ -18,8 +18,8 @@ struct SeatScene {
         return outcome
     }
 
-    @discardableResult mutating func seat(_ command: SeatCommand, by owner: String = "") -> String {
-        Self.text(apply(.coordinate(.seat(command)), by: owner))
+    @discardableResult mutating func seat(_ command: any LockAction, by owner: String = "") -> String {
+        Self.text(apply(.act(command), by: owner))
     }
 
     mutating func lock(
@@ -27,20 +27,20 @@ struct SeatScene {
         _ name: String = "x"
     ) -> String {
         seat(
-            .acquire(
+            AcquireLock(
                 SeatRequest(SeatName(.lock, name), owner: owner, mode: mode, lease: lease, wait: wait)),
             by: owner)
     }
 
     mutating func take(_ owner: String, _ permits: UInt64 = 1, wait: Int64 = 0) -> String {
         seat(
-            .acquire(SeatRequest(SeatName(.semaphore, "s"), owner: owner, permits: permits, wait: wait)),
+            AcquireLock(SeatRequest(SeatName(.semaphore, "s"), owner: owner, permits: permits, wait: wait)),
             by: owner)
     }
 
     mutating func campaign(_ owner: String, priority: UInt64 = 0, wait: Int64 = 60_000) -> String {
         seat(
-            .acquire(
+            AcquireLock(
                 SeatRequest(
                     SeatName(.election, "e"), owner: owner, priority: priority, value: "at \(owner)",
                     wait: wait)),
@@ -53,11 +53,11 @@ struct SeatScene {
     }
 
     mutating func release(_ owner: String, _ seat: SeatName = SeatName(.lock, "x")) -> String {
-        self.seat(.release(seat, token: token(seat, of: owner)))
+        self.seat(ReleaseLock(seat, token: token(seat, of: owner)))
     }
 
     mutating func grantLease(_ id: String, delay: Int64 = 0) {
-        apply(.coordinate(.lease(.grant(LeaseTerms(id: id, timeToLive: 5000, lockDelay: delay)))))
+        apply(.act(GrantLease(LeaseTerms(id: id, timeToLive: 5000, lockDelay: delay))))
     }
 
     /// Lets timers run out, those whose target is `isWanted`, in one command.

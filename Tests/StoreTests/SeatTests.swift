@@ -49,14 +49,14 @@ struct SeatTests {
         _ = scene.lock("b", "y")
         let (mine, other) = (scene.token(), scene.token(SeatName(.lock, "y")))
         let lock = SeatName(.lock, "x")
-        #expect(scene.seat(.release(lock, token: other)) == "not the holder")
-        #expect(scene.seat(.release(SeatName(.election, "x"), token: mine)) == "not the holder")
-        #expect(scene.seat(.release(lock, token: 1_000_000)) == "not the holder")
-        #expect(scene.seat(.renew(lock, token: other)) == "not the holder")
-        #expect(scene.seat(.renew(lock, token: mine)) == "renewed by a")
-        #expect(scene.seat(.release(lock, token: mine)) == "released")
-        #expect(scene.seat(.release(lock, token: mine)) == "was released before")
-        #expect(scene.seat(.renew(lock, token: mine)) == "not the holder")
+        #expect(scene.seat(ReleaseLock(lock, token: other)) == "not the holder")
+        #expect(scene.seat(ReleaseLock(SeatName(.election, "x"), token: mine)) == "not the holder")
+        #expect(scene.seat(ReleaseLock(lock, token: 1_000_000)) == "not the holder")
+        #expect(scene.seat(RenewLock(lock, token: other)) == "not the holder")
+        #expect(scene.seat(RenewLock(lock, token: mine)) == "renewed by a")
+        #expect(scene.seat(ReleaseLock(lock, token: mine)) == "released")
+        #expect(scene.seat(ReleaseLock(lock, token: mine)) == "was released before")
+        #expect(scene.seat(RenewLock(lock, token: mine)) == "not the holder")
         #expect(scene.text() == " | ")
         #expect(scene.text(SeatName(.lock, "y")) == "b | ")
     }
@@ -95,7 +95,7 @@ struct SeatTests {
         scene.grantLease("l", delay: 700)
         _ = scene.lock("a", lease: "l")
         _ = scene.lock("b", wait: 1000)
-        scene.apply(.coordinate(.lease(.revoke(id: "l"))))
+        scene.apply(.act(RevokeLease(id: "l")))
         #expect(scene.news() == "b has it")
     }
 
@@ -133,7 +133,7 @@ struct SeatTests {
         func ask(_ id: UInt64) -> Outcome {
             let command = Command(
                 requestID: RequestID(high: 9, low: id), time: WallTime(milliseconds: 5),
-                operation: .coordinate(.seat(.acquire(request))))
+                operation: .act(AcquireLock(request)))
             return keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
         }
         let (first, second) = (ask(1), ask(2))
@@ -147,7 +147,7 @@ struct SeatTests {
     @Test func `A small request to a semaphore does not overtake a large one`() {
         var scene = SeatScene()
         #expect(scene.take("a") == "no such thing")
-        #expect(scene.seat(.configure("s", permits: 4)) == "new: 0 of 4")
+        #expect(scene.seat(PutSemaphore("s", permits: 4)) == "new: 0 of 4")
         #expect(scene.take("a", 2) == "has it 2 times")
         #expect(scene.take("x", 5) == "5 of 4 permits")
         #expect(scene.take("b", 3, wait: 1000) == "waits at 1")
@@ -160,11 +160,11 @@ struct SeatTests {
 
     @Test func `A semaphore that shrinks takes nothing away and lets nobody in until it has room`() {
         var scene = SeatScene()
-        scene.seat(.configure("s", permits: 4))
+        scene.seat(PutSemaphore("s", permits: 4))
         for owner in ["a", "b", "c"] { _ = scene.take(owner) }
         _ = scene.take("d", 3, wait: 1000)
         _ = scene.take("e", 1, wait: 1000)
-        #expect(scene.seat(.configure("s", permits: 2)) == "changed: 3 of 2")
+        #expect(scene.seat(PutSemaphore("s", permits: 2)) == "changed: 3 of 2")
         #expect(scene.news() == "d gave up: 3 of 2 permits")
         _ = scene.release("a", semaphore)
         #expect(scene.text(semaphore) == "b c | e")
@@ -172,7 +172,7 @@ struct SeatTests {
         #expect(scene.text(semaphore) == "c e | ")
         #expect(scene.news() == "e has it")
         _ = scene.take("f", 1, wait: 1000)
-        #expect(scene.seat(.clear(semaphore)) == "taken from 2, 1 sent away")
+        #expect(scene.seat(BreakLock(semaphore)) == "taken from 2, 1 sent away")
         #expect(scene.news() == "f gave up: no such thing")
         #expect(scene.keyspace.coordination.count == 0)
     }
@@ -186,8 +186,8 @@ struct SeatTests {
         #expect(scene.campaign("e", priority: 9, wait: 0) == "held by a, place 4")
         #expect(scene.text(election) == "a | c d b")
         let token = scene.token(election)
-        #expect(scene.seat(.proclaim(election, token: token, value: "here")) == "tells here")
-        #expect(scene.seat(.proclaim(election, token: token + 9, value: "no")) == "not the holder")
+        #expect(scene.seat(ProclaimValue(election, token: token, value: "here")) == "tells here")
+        #expect(scene.seat(ProclaimValue(election, token: token + 9, value: "no")) == "not the holder")
         #expect(scene.keyspace.holders(of: election, limit: 1).first?.value == "here")
         _ = scene.release("a", election)
         #expect(scene.keyspace.holders(of: election, limit: 1).first?.value == "at c")
@@ -196,11 +196,11 @@ struct SeatTests {
 
     @Test func `A lock that is broken goes to the next`() {
         var scene = SeatScene()
-        #expect(scene.seat(.clear(SeatName(.lock, "x"))) == "no such thing")
+        #expect(scene.seat(BreakLock(SeatName(.lock, "x"))) == "no such thing")
         _ = scene.lock("a", .read)
         _ = scene.lock("b", .read)
         _ = scene.lock("c", wait: 1000)
-        #expect(scene.seat(.clear(SeatName(.lock, "x"))) == "taken from 2, 0 sent away")
+        #expect(scene.seat(BreakLock(SeatName(.lock, "x"))) == "taken from 2, 0 sent away")
         #expect(scene.news() == "c has it")
         scene.grantLease("l", delay: 500)
         _ = scene.lock("d", lease: "l", wait: 1000)
@@ -208,7 +208,7 @@ struct SeatTests {
         _ = scene.lock("e", wait: 1000)
         scene.expire("l")
         #expect(scene.text() == " | e")
-        scene.seat(.clear(SeatName(.lock, "x")))
+        scene.seat(BreakLock(SeatName(.lock, "x")))
         #expect(scene.text() == "e | ")
     }
 
@@ -254,13 +254,12 @@ struct SeatTests {
         #expect(scene.keyspace.seat(SeatName(.lock, "x"))?.waiterCount == Int(Limits.seatWaiters))
     }
 
-    private static let waiting = Operation.coordinate(
-        .seat(.acquire(SeatRequest(SeatName(.lock, "x"), wait: 1000))))
+    private static let waiting = Operation.act(AcquireLock(SeatRequest(SeatName(.lock, "x"), wait: 1000)))
 
     @Test func `Locks are listed by prefix and page by page`() {
         var scene = SeatScene()
         for name in ["b", "a/2", "a/1", "a/3", "a"] { _ = scene.lock("o", name) }
-        scene.seat(.configure("a/9", permits: 1))
+        scene.seat(PutSemaphore("a/9", permits: 1))
         func names(_ prefix: String, after: String? = nil, limit: Int = 10) -> [String] {
             scene.keyspace.seats(.lock, prefix: prefix, after: after, limit: limit).map(\.seat.name)
         }
@@ -280,24 +279,25 @@ extension SeatScene {
 struct SeatCodingTests {
     private static let lock = SeatName(.lock, "deploy/ü")
     private static let election = SeatName(.election, "e")
-    private static let commands: [SeatCommand] = [
-        .acquire(SeatRequest(lock, owner: "me", mode: .read, lease: "l", timeToLive: 5, wait: 70_000)),
-        .acquire(SeatRequest(election, owner: "", priority: 7, value: "http://here")),
-        .acquire(SeatRequest(SeatName(.semaphore, "s"), permits: Limits.seatPermits)),
-        .release(lock, token: .max), .renew(election, token: 3),
-        .proclaim(election, token: 9, value: "v"), .configure("s", permits: 12), .clear(lock),
+    private static let commands: [any LockAction] = [
+        AcquireLock(SeatRequest(lock, owner: "me", mode: .read, lease: "l", timeToLive: 5, wait: 70_000)),
+        AcquireLock(SeatRequest(election, owner: "", priority: 7, value: "http://here")),
+        AcquireLock(SeatRequest(SeatName(.semaphore, "s"), permits: Limits.seatPermits)),
+        ReleaseLock(lock, token: .max), RenewLock(election, token: 3),
+        ProclaimValue(election, token: 9, value: "v"), PutSemaphore("s", permits: 12), BreakLock(lock),
     ]
 
-    private func encoded(_ command: SeatCommand) -> [UInt8] {
+    private func encoded(_ command: any LockAction) -> [UInt8] {
         Command(
             requestID: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 3),
-            operation: .coordinate(.seat(command))
+            operation: .act(command)
         ).encode()
     }
 
-    @Test(arguments: commands) func `Commands are read as they were written`(_ command: SeatCommand) throws {
+    @Test(arguments: commands) func `Commands are read as they were written`(_ command: any LockAction) throws
+    {
         let bytes = encoded(command)
-        #expect(try Command(decoding: bytes).operation == .coordinate(.seat(command)))
+        #expect(try Command(decoding: bytes).operation == .act(command))
         for count in 0..<bytes.count {
             #expect(throws: CommandError.self) { try Command(decoding: Array(bytes[..<count])) }
         }
@@ -305,16 +305,17 @@ struct SeatCodingTests {
 
     @Test(
         arguments: [
-            .acquire(SeatRequest(SeatName(.lock, ""))), .acquire(SeatRequest(SeatName(.lock, "a\u{0}b"))),
-            .acquire(SeatRequest(SeatName(.lock, String(repeating: "x", count: 256)))),
-            .acquire(SeatRequest(lock, permits: 2)), .acquire(SeatRequest(lock, priority: 1)),
-            .acquire(SeatRequest(lock, value: "v")), .acquire(SeatRequest(election, mode: .read)),
-            .acquire(SeatRequest(lock, timeToLive: 0)), .acquire(SeatRequest(lock, wait: -1)),
-            .acquire(SeatRequest(SeatName(.semaphore, "s"), permits: 0)), .configure("s", permits: 0),
-            .proclaim(lock, token: 1, value: "only leaders tell something"),
-            .proclaim(election, token: 1, value: String(repeating: "x", count: 4097)),
-        ] as [SeatCommand])
-    func `Commands that nobody may send are refused whole`(_ command: SeatCommand) {
+            AcquireLock(SeatRequest(SeatName(.lock, ""))),
+            AcquireLock(SeatRequest(SeatName(.lock, "a\u{0}b"))),
+            AcquireLock(SeatRequest(SeatName(.lock, String(repeating: "x", count: 256)))),
+            AcquireLock(SeatRequest(lock, permits: 2)), AcquireLock(SeatRequest(lock, priority: 1)),
+            AcquireLock(SeatRequest(lock, value: "v")), AcquireLock(SeatRequest(election, mode: .read)),
+            AcquireLock(SeatRequest(lock, timeToLive: 0)), AcquireLock(SeatRequest(lock, wait: -1)),
+            AcquireLock(SeatRequest(SeatName(.semaphore, "s"), permits: 0)), PutSemaphore("s", permits: 0),
+            ProclaimValue(lock, token: 1, value: "only leaders tell something"),
+            ProclaimValue(election, token: 1, value: String(repeating: "x", count: 4097)),
+        ] as [any LockAction])
+    func `Commands that nobody may send are refused whole`(_ command: any LockAction) {
         #expect(throws: CommandError.malformed) { try Command(decoding: encoded(command)) }
         var keyspace = Keyspace()
         let outcome = keyspace.apply(encoded: encoded(command), index: LogIndex(1), term: Term(1))

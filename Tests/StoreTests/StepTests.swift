@@ -29,9 +29,9 @@ struct StepTests {
     private func acquire(
         _ owner: String, of seat: SeatName? = nil, permits: UInt64 = 1, lease: String? = "l",
         wait: Int64 = 0
-    ) -> CoordinationCommand {
-        .seat(
-            .acquire(
+    ) -> Operation {
+        .act(
+            AcquireLock(
                 SeatRequest(seat ?? lock, owner: owner, permits: permits, lease: lease, wait: wait)))
     }
 
@@ -41,7 +41,7 @@ struct StepTests {
 
     @Test func `A lock from hand to hand`() {
         var store = TimedStore()
-        for id in ["l", "m"] { store.apply(.lease(.grant(LeaseTerms(id: id, timeToLive: 60_000)))) }
+        for id in ["l", "m"] { store.apply(.act(GrantLease(LeaseTerms(id: id, timeToLive: 60_000)))) }
         #expect(steps(&store) == "lease l granted; lease m granted")
         store.apply(acquire("a"))
         #expect(steps(&store) == "a outside->holding granted with")
@@ -49,25 +49,25 @@ struct StepTests {
         #expect(steps(&store) == "b outside->waiting queued")
         store.apply(acquire("c"))
         #expect(steps(&store) == "", "who is refused takes no step")
-        store.apply(.seat(.release(lock, token: token(store))))
+        store.apply(.act(ReleaseLock(lock, token: token(store))))
         #expect(steps(&store) == "a holding->outside released with; b waiting->holding turn with")
         store.apply(acquire("d", wait: 1_000))
         store.pass(1_100)
         #expect(steps(&store) == "d outside->waiting queued; d waiting->outside waitOver")
         store.apply(acquire("e", wait: 60_000))
-        store.apply(.lease(.revoke(id: "m")))
+        store.apply(.act(RevokeLease(id: "m")))
         #expect(
             steps(&store)
                 == "e outside->waiting queued; lease m revoked; b holding->outside leaseEnded with; "
                 + "e waiting->holding turn with")
-        store.apply(.seat(.clear(lock)))
+        store.apply(.act(BreakLock(lock)))
         #expect(steps(&store) == "e holding->outside takenAway with")
     }
 
     @Test func `Leases end by time, by hand, or with what is under them`() {
         var store = TimedStore()
-        store.apply(.lease(.grant(LeaseTerms(id: "t", timeToLive: 1_000))))
-        store.apply(.lease(.renew(id: "t", timeToLive: nil)))
+        store.apply(.act(GrantLease(LeaseTerms(id: "t", timeToLive: 1_000))))
+        store.apply(.act(RenewLease(id: "t", timeToLive: nil)))
         store.apply(acquire("w", lease: "t", wait: 0))
         store.apply(acquire("q", lease: "t", wait: 60_000))
         #expect(
@@ -79,19 +79,19 @@ struct StepTests {
         // A lease of its own ends with the lock.
         store.apply(acquire("p", lease: nil))
         #expect(store.steps.count == 2)
-        store.apply(.seat(.release(lock, token: token(store))))
+        store.apply(.act(ReleaseLock(lock, token: token(store))))
         #expect(steps(&store).hasSuffix("unused"))
     }
 
     @Test func `A semaphore that is gone or too small sends those away who wait`() {
         var store = TimedStore()
         let semaphore = SeatName(.semaphore, "s")
-        store.apply(.seat(.configure("s", permits: 2)))
-        store.apply(.lease(.grant(LeaseTerms(id: "l", timeToLive: 60_000))))
+        store.apply(.act(PutSemaphore("s", permits: 2)))
+        store.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 60_000))))
         store.apply(acquire("a", of: semaphore, permits: 2))
         store.apply(acquire("b", of: semaphore, permits: 2, wait: 60_000))
         store.steps.removeAll()
-        store.apply(.seat(.configure("s", permits: 1)))
+        store.apply(.act(PutSemaphore("s", permits: 1)))
         #expect(steps(&store) == "b waiting->outside refused")
     }
 
@@ -101,13 +101,13 @@ struct StepTests {
             var random = SeededGenerator(seed: seed)
             var store = TimedStore()
             var waiting: [RequestID] = []
-            store.apply(.seat(.configure("x", permits: 2)))
+            store.apply(.act(PutSemaphore("x", permits: 2)))
             for _ in 0..<300 {
                 let kind = SeatKind.allCases[Int(random.next(below: 3))]
                 let seat = SeatName(kind, "x")
                 switch random.next(below: 9) {
-                case 0: store.apply(.lease(.grant(LeaseTerms(id: "l", timeToLive: 1_000))))
-                case 1: store.apply(.lease(.revoke(id: "l")))
+                case 0: store.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1_000))))
+                case 1: store.apply(.act(RevokeLease(id: "l")))
                 case 2, 3, 4:
                     let id = store.nextRequest()
                     let lease: String? = random.next(below: 2) == 0 ? "l" : nil
@@ -116,13 +116,13 @@ struct StepTests {
                             "o", of: seat, permits: kind == .semaphore ? 1 + random.next(below: 2) : 1,
                             lease: lease, wait: Int64(random.next(below: 3)) * 700), id: id)
                     waiting.append(id)
-                case 5: store.apply(.seat(.release(seat, token: token(store, seat))))
+                case 5: store.apply(.act(ReleaseLock(seat, token: token(store, seat))))
                 case 6: store.pass(Int64(random.next(below: 900)))
                 case 7:
                     if let id = waiting.popLast() { store.apply(.abandon(id)) }
                 default:
-                    if random.next(below: 4) == 0 { store.apply(.seat(.clear(seat))) }
-                    store.apply(.seat(.configure("x", permits: 1 + random.next(below: 2))))
+                    if random.next(below: 4) == 0 { store.apply(.act(BreakLock(seat))) }
+                    store.apply(.act(PutSemaphore("x", permits: 1 + random.next(below: 2))))
                 }
                 for step in store.steps {
                     if case .seat(_, _, let token, let from, let to, let cause) = step {

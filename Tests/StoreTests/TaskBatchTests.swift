@@ -16,7 +16,7 @@ import Testing
 
     private func finish(_ store: inout TimedStore) -> [TaskID] {
         store.claim("w", [], 9).map { claim in
-            store.task(.complete(claim.id, token: claim.token, result: []))
+            store.task(CompleteTask(claim.id, token: claim.token, result: []))
             return claim.id
         }
     }
@@ -24,7 +24,7 @@ import Testing
     @Test func `tasks may come after each other in any order of the list`() throws {
         var store = TimedStore()
         // The first after the last, the last after the one in between.
-        let ids = added(store.task(.addMany(try batch([2], [], [1], [])))).map(\.id)
+        let ids = added(store.task(AddTaskBatch(try batch([2], [], [1], [])))).map(\.id)
         #expect(ids == ids.sorted() && ids.count == 4)
         #expect(ids.map { store.state($0) } == [.waiting, .ready, .waiting, .ready])
         #expect(store.keyspace.task(ids[0])?.after == [ids[2]])
@@ -54,17 +54,18 @@ import Testing
         let before = store.keyspace.digest
         var items = [TaskBatch.Item(NewTask(kind: "a")), TaskBatch.Item(NewTask(kind: "b"))]
         items[1].task.after = [TaskID(77)]
-        let refused = store.task(.addMany(try TaskBatch(items)))
+        let refused = store.task(AddTaskBatch(try TaskBatch(items)))
         #expect(refused == .refused(.task(.unknownDependency(TaskID(77)))))
         items[1].task.after = []
         items[1].task.start = .after(Limits.queueMilliseconds)
         for number in 0..<Limits.taskLanes - 2 { _ = store.add("kind\(number)") }
         #expect(
-            store.task(.addMany(try TaskBatch(items))) == .refused(.task(.tooManyLanes(Limits.taskLanes))))
+            store.task(AddTaskBatch(try TaskBatch(items))) == .refused(.task(.tooManyLanes(Limits.taskLanes)))
+        )
         #expect(store.keyspace.taskCounts.unfinished == Limits.taskLanes - 1)
         #expect(store.keyspace.digest != before && store.state(old) == .ready)
         items.removeLast()
-        #expect(added(store.task(.addMany(try TaskBatch(items)))).count == 1)
+        #expect(added(store.task(AddTaskBatch(try TaskBatch(items)))).count == 1)
     }
 
     @Test func `a task that is known by its dedupe id is waited for like the others`() throws {
@@ -73,12 +74,12 @@ import Testing
         var same = NewTask(kind: "k")
         same.dedupe = "d"
         let list = try TaskBatch([.init(NewTask(kind: "k"), after: [1]), .init(same), .init(same)])
-        let tasks = added(store.task(.addMany(list)))
+        let tasks = added(store.task(AddTaskBatch(list)))
         #expect(tasks.map(\.isNew) == [true, false, false] && tasks[1].id == old && tasks[2].id == old)
         #expect(store.keyspace.task(tasks[0].id)?.after == [old])
-        store.task(.cancel(old))
+        store.task(CancelTask(old))
         #expect(store.state(tasks[0].id) == .failed)
-        let doomed = added(store.task(.addMany(list)))
+        let doomed = added(store.task(AddTaskBatch(list)))
         #expect(doomed.map(\.state) == [.failed, .cancelled, .cancelled])
     }
 
@@ -87,9 +88,9 @@ import Testing
         let items = (0..<Limits.taskBatch).map { place in
             TaskBatch.Item(NewTask(kind: "k"), after: place == 0 ? [] : [place - 1])
         }
-        let ids = added(store.task(.addMany(try TaskBatch(items)))).map(\.id)
+        let ids = added(store.task(AddTaskBatch(try TaskBatch(items)))).map(\.id)
         for id in ids.prefix(10) { #expect(finish(&store) == [id]) }
-        store.task(.cancel(ids[10]))
+        store.task(CancelTask(ids[10]))
         store.pass(10)
         #expect(store.state(ids[999]) == .failed)
     }
@@ -99,10 +100,10 @@ import Testing
         full.after = [TaskID(4)]
         let list = try TaskBatch([.init(full, after: [1]), .init(NewTask(kind: "j"))])
         var writer = ByteWriter()
-        CoordinationCommand.task(.addMany(list)).encode(into: &writer)
+        AnyAction(AddTaskBatch(list)).encode(into: &writer)
         let bytes = writer.take()
         var reader = ByteReader(bytes)
-        #expect(try CoordinationCommand(reading: &reader) == .task(.addMany(list)))
+        #expect(try CoordinationCommand(reading: &reader) == .act(AnyAction(AddTaskBatch(list))))
         // The place that the first comes after, in the byte after the count of them.
         let place = try #require(
             bytes.indices.first { place in

@@ -119,12 +119,12 @@ private struct TaskTrial {
         switch random.below(100) {
         case 0..<28: add()
         case 28..<52: claim()
-        case 52..<64: useToken { .complete($0, token: $1, result: [UInt8($0.number & 0xff)]) }
-        case 64..<68: useToken { .fail($0, token: $1, reason: [1], isFinal: false) }
-        case 68..<70: useToken { .fail($0, token: $1, reason: [], isFinal: true) }
-        case 70..<74: useToken { .release($0, token: $1) }
-        case 74..<78: useToken { .heartbeat($0, token: $1) }
-        case 78..<80: useToken { .progress($0, token: $1, [3]) }
+        case 52..<64: useToken { CompleteTask($0, token: $1, result: [UInt8($0.number & 0xff)]) }
+        case 64..<68: useToken { FailTask($0, token: $1, reason: [1], isFinal: false) }
+        case 68..<70: useToken { FailTask($0, token: $1, reason: [], isFinal: true) }
+        case 70..<74: useToken { ReleaseTask($0, token: $1) }
+        case 74..<78: useToken { HeartbeatTask($0, token: $1) }
+        case 78..<80: useToken { ReportTaskProgress($0, token: $1, [3]) }
         case 80..<82: cancel()
         case 82..<87: register()
         case 87: remove()
@@ -158,7 +158,7 @@ private struct TaskTrial {
         }
         if random.below(5) == 0 { new.dedupe = "d\(random.below(60))" }
         let earlier = model.tasks.values.first { new.dedupe != nil && $0.new.dedupe == new.dedupe }
-        guard case .coordinated(.task(.added(let id, let state, let isNew))) = store.task(.add(new)) else {
+        guard case .coordinated(.task(.added(let id, let state, let isNew))) = store.task(AddTask(new)) else {
             Issue.record("refused")
             return
         }
@@ -210,7 +210,7 @@ private struct TaskTrial {
     }
 
     /// Uses one of the newest tokens, valid or not.
-    mutating func useToken(_ make: (TaskID, UInt64) -> TaskCommand) {
+    mutating func useToken(_ make: (TaskID, UInt64) -> any TaskAction) {
         guard !tokens.isEmpty else { return }
         let (id, token) = tokens[tokens.count - 1 - random.below(min(8, tokens.count))]
         let command = make(id, token)
@@ -219,13 +219,13 @@ private struct TaskTrial {
             #expect(outcome == .refused(.task(.notFound(id))))
             return
         }
-        if case .complete = command, task.state == .completed, task.token == token {
+        if command is CompleteTask, task.state == .completed, task.token == token {
             #expect(outcome == .coordinated(.task(.completed(id))))
             seen["repeated", default: 0] += 1
             return
         }
         guard task.state == .claimed, task.token == token else {
-            if case .fail = command, store.keyspace.task(id)?.standing == .failed(.reported) {
+            if command is FailTask, store.keyspace.task(id)?.standing == .failed(.reported) {
                 return
             }
             #expect(outcome == .refused(.task(.notHolder(id, token: token))))
@@ -236,16 +236,16 @@ private struct TaskTrial {
     }
 
     private mutating func carryOut(
-        _ command: TaskCommand, _ outcome: Outcome, _ task: NaiveTasks.Record
+        _ command: any TaskAction, _ outcome: Outcome, _ task: NaiveTasks.Record
     ) {
         let id = task.id
         switch command {
-        case .complete(_, _, let result):
+        case let complete as CompleteTask:
             #expect(outcome == .coordinated(.task(.completed(id))))
-            model.tasks[id]?.result = result
+            model.tasks[id]?.result = complete.result
             model.finish(id, .completed, at: store.now)
-        case .fail(_, _, _, let isFinal):
-            if isFinal || task.attempts >= task.new.maximumAttempts {
+        case let fail as FailTask:
+            if fail.isFinal || task.attempts >= task.new.maximumAttempts {
                 model.finish(id, .failed, at: store.now)
                 #expect(outcome == .coordinated(.task(.failed(id, retryAfter: nil))))
                 seen["dead", default: 0] += 1
@@ -256,11 +256,11 @@ private struct TaskTrial {
                 model.tasks[id]?.end = store.now + delay
                 #expect(outcome == .coordinated(.task(.failed(id, retryAfter: delay))))
             }
-        case .release:
+        case is ReleaseTask:
             model.tasks[id]?.attempts -= 1
             model.tasks[id]?.state = .ready
             model.tasks[id]?.end = .max
-        case .heartbeat, .progress: model.tasks[id]?.end = store.now + task.new.timeout
+        case is HeartbeatTask, is ReportTaskProgress: model.tasks[id]?.end = store.now + task.new.timeout
         default: Issue.record("not about a claim: \(command)")
         }
         if case .refused = outcome { Issue.record("a valid token was refused: \(outcome)") }
@@ -271,7 +271,7 @@ private struct TaskTrial {
         guard !known.isEmpty else { return }
         let id = known[random.below(known.count)]
         guard let task = model.tasks[id] else { return }
-        let outcome = store.task(.cancel(id))
+        let outcome = store.task(CancelTask(id))
         if [.completed, .failed].contains(task.state) {
             #expect(outcome == .refused(.task(.finished(id, task.state))))
         } else {
@@ -298,7 +298,7 @@ private struct TaskTrial {
 
     mutating func remove() {
         let name = Self.workers[random.below(3)]
-        let outcome = store.task(.remove(worker: name))
+        let outcome = store.task(RemoveWorker(worker: name))
         guard model.workers[name] != nil else {
             #expect(outcome == .refused(.task(.workerNotFound(name))))
             return
@@ -374,7 +374,7 @@ private struct TaskTrial {
         }
         #expect(trial.model.forgotten > 20)
         // Whatever waits ends by itself or is called off; then all is forgotten.
-        for id in trial.model.tasks.keys.sorted() { trial.store.task(.cancel(id)) }
+        for id in trial.model.tasks.keys.sorted() { trial.store.task(CancelTask(id)) }
         trial.store.pass(2 * Limits.finishedTaskMilliseconds)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
         #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)

@@ -4,22 +4,22 @@ import Testing
 @testable import Store
 
 extension TimedStore {
-    @discardableResult mutating func task(_ command: TaskCommand, id: RequestID? = nil) -> Outcome {
-        apply(.task(command), id: id)
+    @discardableResult mutating func task(_ command: any TaskAction, id: RequestID? = nil) -> Outcome {
+        apply(.act(command), id: id)
     }
 
     /// Adds a task, and says which it is; the task 0 if it was refused.
     mutating func add(_ kind: String = "k", _ change: (inout NewTask) -> Void = { _ in }) -> TaskID {
         var new = NewTask(kind: kind, payload: Array("do".utf8))
         change(&new)
-        guard case .coordinated(.task(.added(let id, _, _))) = task(.add(new)) else { return TaskID(0) }
+        guard case .coordinated(.task(.added(let id, _, _))) = task(AddTask(new)) else { return TaskID(0) }
         return id
     }
 
     mutating func claim(
         _ worker: String = "w", _ kinds: [String] = [], _ maximum: Int = 1, id: RequestID? = nil
     ) -> [ClaimedTask] {
-        let command = TaskCommand.claim(worker: worker, kinds: kinds, maximum: maximum)
+        let command = ClaimTasks(worker: worker, kinds: kinds, maximum: maximum)
         guard case .coordinated(.task(.claimed(let tasks))) = task(command, id: id) else { return [] }
         return tasks
     }
@@ -27,7 +27,7 @@ extension TimedStore {
     @discardableResult mutating func register(
         _ worker: String, _ timeToLive: Int64 = 60_000, capacity: Int = 10, _ labels: [String] = []
     ) -> Outcome {
-        task(.register(worker: worker, timeToLive: timeToLive, capacity: capacity, labels: labels))
+        task(RegisterWorker(worker: worker, timeToLive: timeToLive, capacity: capacity, labels: labels))
     }
 
     func state(_ id: TaskID) -> TaskState { keyspace.task(id)?.state ?? .absent }
@@ -49,7 +49,7 @@ extension TimedStore {
         #expect(rest.map(\.id) == [a, b] && rest[0].token > first[0].token && rest[1].token > rest[0].token)
         #expect(store.claim().isEmpty)
         #expect(
-            store.task(.complete(a, token: rest[0].token, result: [1, 2]))
+            store.task(CompleteTask(a, token: rest[0].token, result: [1, 2]))
                 == .coordinated(.task(.completed(a))))
         #expect(store.state(a) == .completed && store.keyspace.result(of: a) == [1, 2])
         #expect(store.keyspace.taskCounts[.completed] == 1 && store.keyspace.taskCounts[.claimed] == 2)
@@ -64,10 +64,10 @@ extension TimedStore {
         store.pass(1)
         #expect(store.state(id) == .ready)
         for token in [old, 0, old + 1] {
-            for command in [
-                TaskCommand.complete(id, token: token, result: [7]), .heartbeat(id, token: token),
-                .progress(id, token: token, [7]), .release(id, token: token),
-                .fail(id, token: token, reason: [7], isFinal: true),
+            for command: any TaskAction in [
+                CompleteTask(id, token: token, result: [7]), HeartbeatTask(id, token: token),
+                ReportTaskProgress(id, token: token, [7]), ReleaseTask(id, token: token),
+                FailTask(id, token: token, reason: [7], isFinal: true),
             ] {
                 #expect(refusal(store.task(command)) == .notHolder(id, token: token))
             }
@@ -75,15 +75,15 @@ extension TimedStore {
         let again = store.claim("v")[0]
         #expect(again.id == id && again.attempt == 2 && again.token > old)
         #expect(
-            refusal(store.task(.complete(id, token: old, result: [7]))) == .notHolder(id, token: old))
+            refusal(store.task(CompleteTask(id, token: old, result: [7]))) == .notHolder(id, token: old))
         #expect(store.state(id) == .claimed && store.keyspace.result(of: id) == nil)
         let done = Outcome.coordinated(.task(.completed(id)))
-        #expect(store.task(.complete(id, token: again.token, result: [1])) == done)
-        #expect(store.task(.complete(id, token: again.token, result: [2])) == done)
+        #expect(store.task(CompleteTask(id, token: again.token, result: [1])) == done)
+        #expect(store.task(CompleteTask(id, token: again.token, result: [2])) == done)
         #expect(store.keyspace.result(of: id) == [1], "the first result stays")
         #expect(
-            refusal(store.task(.complete(id, token: old, result: [7]))) == .notHolder(id, token: old))
-        #expect(refusal(store.task(.cancel(id))) == .finished(id, .completed))
+            refusal(store.task(CompleteTask(id, token: old, result: [7]))) == .notHolder(id, token: old))
+        #expect(refusal(store.task(CancelTask(id))) == .finished(id, .completed))
         store.pass(60_000)
         #expect(store.claim().isEmpty, "what is finished is never handed out again")
     }
@@ -94,16 +94,16 @@ extension TimedStore {
         let token = store.claim()[0].token
         store.pass(900)
         #expect(
-            store.task(.heartbeat(id, token: token))
+            store.task(HeartbeatTask(id, token: token))
                 == .coordinated(
                     .task(.kept(id, deadline: WallTime(milliseconds: store.now + 1_000)))))
         store.pass(900)
-        store.task(.progress(id, token: token, [5]))
+        store.task(ReportTaskProgress(id, token: token, [5]))
         store.pass(999)
         #expect(store.state(id) == .claimed && store.keyspace.progress(of: id) == [5])
         store.pass(1)
         #expect(store.state(id) == .ready)
-        store.task(.complete(id, token: store.claim()[0].token, result: []))
+        store.task(CompleteTask(id, token: store.claim()[0].token, result: []))
         #expect(store.keyspace.progress(of: id) == nil && store.keyspace.payload(of: id).isEmpty)
     }
 
@@ -113,7 +113,7 @@ extension TimedStore {
         for (attempt, delay) in [(1, 1_000), (2, 2_000)] as [(UInt32, Int64)] {
             let claim = store.claim()[0]
             #expect(claim.attempt == attempt)
-            let failed = store.task(.fail(id, token: claim.token, reason: [9], isFinal: false))
+            let failed = store.task(FailTask(id, token: claim.token, reason: [9], isFinal: false))
             #expect(failed == .coordinated(.task(.failed(id, retryAfter: delay))))
             store.pass(delay - 1)
             #expect(store.state(id) == .waiting && store.claim().isEmpty)
@@ -121,12 +121,12 @@ extension TimedStore {
         }
         let last = store.claim()[0].token
         let dead = Outcome.coordinated(.task(.failed(id, retryAfter: nil)))
-        #expect(store.task(.fail(id, token: last, reason: [8], isFinal: false)) == dead)
-        #expect(store.task(.fail(id, token: last, reason: [7], isFinal: false)) == dead, "asked again")
+        #expect(store.task(FailTask(id, token: last, reason: [8], isFinal: false)) == dead)
+        #expect(store.task(FailTask(id, token: last, reason: [7], isFinal: false)) == dead, "asked again")
         #expect(store.keyspace.task(id)?.standing == .failed(.reported))
         #expect(store.keyspace.reason(of: id) == [8] && store.keyspace.payload(of: id) == Array("do".utf8))
         let other = store.add()
-        store.task(.fail(other, token: store.claim()[0].token, reason: [], isFinal: true))
+        store.task(FailTask(other, token: store.claim()[0].token, reason: [], isFinal: true))
         #expect(store.state(other) == .failed, "said to be final")
         #expect(Limits.retryDelay(after: 1_000) == 300_000)
     }
@@ -148,7 +148,7 @@ extension TimedStore {
         var store = TimedStore()
         let id = store.add { $0.maximumAttempts = 1 }
         let late = store.add()
-        store.task(.release(id, token: store.claim()[0].token))
+        store.task(ReleaseTask(id, token: store.claim()[0].token))
         let request = store.nextRequest()
         #expect(store.claim("w", [], 2, id: request).map(\.id) == [id, late], "in its old place")
         #expect(store.apply(.abandon(request)) == .coordinated(.abandoned(true)))
@@ -167,23 +167,23 @@ extension TimedStore {
         #expect(store.state(both) == .waiting && store.claim("w", ["b"]).isEmpty)
         for claim in store.claim("w", ["a"], 2) {
             #expect(store.state(both) == .waiting)
-            store.task(.complete(claim.id, token: claim.token, result: []))
+            store.task(CompleteTask(claim.id, token: claim.token, result: []))
         }
         #expect(store.state(both) == .ready)
-        store.task(.complete(both, token: store.claim()[0].token, result: []))
+        store.task(CompleteTask(both, token: store.claim()[0].token, result: []))
         #expect(store.state(later) == .waiting, "its time has not come")
         store.pass(500)
         #expect(store.state(later) == .ready)
         let after = store.add("c") { $0.after = [a, later] }
         let last = store.add("c") { $0.after = [after] }
-        store.task(.cancel(later))
+        store.task(CancelTask(later))
         #expect(store.keyspace.task(after)?.standing == .failed(.dependency(later)))
         #expect(store.keyspace.task(last)?.standing == .failed(.dependency(after)))
         let doomed = store.add("c") { $0.after = [last] }
         #expect(store.keyspace.task(doomed)?.standing == .failed(.dependency(last)))
         var lost = NewTask(kind: "c")
         lost.after = [TaskID(999)]
-        #expect(refusal(store.task(.add(lost))) == .unknownDependency(TaskID(999)))
+        #expect(refusal(store.task(AddTask(lost))) == .unknownDependency(TaskID(999)))
     }
 
     @Test func `a thousand tasks that come after one are told in pieces`() throws {
@@ -193,9 +193,9 @@ extension TimedStore {
             let ids = (0..<1_100).map { _ in store.add("late") { $0.after = [root] } }
             let token = store.claim()[0].token
             if succeeded {
-                store.task(.complete(root, token: token, result: []))
+                store.task(CompleteTask(root, token: token, result: []))
             } else {
-                store.task(.fail(root, token: token, reason: [], isFinal: true))
+                store.task(FailTask(root, token: token, reason: [], isFinal: true))
             }
             let state = succeeded ? TaskState.ready : .failed
             #expect(store.keyspace.taskCounts[state] == (succeeded ? 512 : 513))
@@ -219,7 +219,7 @@ extension TimedStore {
         store.pass(29_000)
         store.register("w", 10_000, capacity: 2)
         let held = ids.prefix(2).map { store.keyspace.task($0)?.lastToken ?? 0 }
-        for (id, token) in zip(ids, held) { store.task(.heartbeat(id, token: token)) }
+        for (id, token) in zip(ids, held) { store.task(HeartbeatTask(id, token: token)) }
         store.pass(9_999)
         #expect(store.keyspace.claimCount(of: "w") == 2)
         store.changed = []
@@ -227,15 +227,15 @@ extension TimedStore {
         #expect(store.keyspace.worker("w") == nil && store.keyspace.lease(worker.lease) == nil)
         #expect(store.state(ids[0]) == .ready && store.changed.contains(RowKey(.taskLane, "k")))
         #expect(
-            refusal(store.task(.complete(ids[0], token: held[0], result: [])))
+            refusal(store.task(CompleteTask(ids[0], token: held[0], result: [])))
                 == .notHolder(ids[0], token: held[0]))
         store.register("w")
         #expect(store.claim("w", [], 3).map(\.attempt) == [2, 2, 1])
         #expect(
-            store.task(.remove(worker: "w")) == .coordinated(.task(.removed("w", claims: 3))))
+            store.task(RemoveWorker(worker: "w")) == .coordinated(.task(.removed("w", claims: 3))))
         #expect(store.keyspace.task(ids[0])?.standing == .failed(.workerGone))
         #expect(store.state(ids[2]) == .ready && store.keyspace.leases(limit: 9).isEmpty)
-        #expect(refusal(store.task(.remove(worker: "w"))) == .workerNotFound("w"))
+        #expect(refusal(store.task(RemoveWorker(worker: "w"))) == .workerNotFound("w"))
     }
 
     @Test func `a worker gets only what it has the labels for`() {
@@ -256,10 +256,10 @@ extension TimedStore {
         var same = NewTask(kind: "other")
         same.dedupe = "x\u{0}"
         #expect(
-            store.task(.add(same)) == .coordinated(.task(.added(id, .ready, isNew: false))))
-        store.task(.complete(id, token: store.claim()[0].token, result: []))
+            store.task(AddTask(same)) == .coordinated(.task(.added(id, .ready, isNew: false))))
+        store.task(CompleteTask(id, token: store.claim()[0].token, result: []))
         #expect(
-            store.task(.add(same)) == .coordinated(.task(.added(id, .completed, isNew: false))))
+            store.task(AddTask(same)) == .coordinated(.task(.added(id, .completed, isNew: false))))
         store.pass(3_600_000)
         #expect(store.state(id) == .completed)
         store.pass(450_000)
@@ -272,7 +272,7 @@ extension TimedStore {
         let payload = [UInt8](repeating: 1, count: Limits.taskPayloadBytes)
         let ids = (0...count).map { _ in
             let id = store.add { $0.payload = payload }
-            store.task(.cancel(id))
+            store.task(CancelTask(id))
             return id
         }
         #expect(store.state(ids[0]) == .absent && store.state(ids[1]) == .cancelled)
@@ -286,11 +286,11 @@ extension TimedStore {
         var store = TimedStore()
         for number in 0..<Limits.taskLanes { _ = store.add("kind\(number)") }
         #expect(
-            refusal(store.task(.add(NewTask(kind: "one more")))) == .tooManyLanes(Limits.taskLanes))
+            refusal(store.task(AddTask(NewTask(kind: "one more")))) == .tooManyLanes(Limits.taskLanes))
         #expect(store.add("kind7") != TaskID(0))
         var late = NewTask(kind: "kind7")
         late.start = .at(WallTime(milliseconds: store.now + Limits.queueMilliseconds + 1))
-        #expect(refusal(store.task(.add(late))) == .tooLate)
+        #expect(refusal(store.task(AddTask(late))) == .tooLate)
         let all = store.keyspace.tasks(kind: "kind7", limit: 9)
         let none = store.keyspace.tasks(kind: "", limit: 9)
         #expect(all.tasks.count == 2 && all.last == nil && none.tasks.isEmpty)
@@ -308,26 +308,28 @@ extension TimedStore {
         unsorted.labels = ["b", "a"]
         var long = full
         long.payload = [UInt8](repeating: 0, count: Limits.taskPayloadBytes + 1)
-        let good: [TaskCommand] = [
-            .add(full), .claim(worker: "w", kinds: ["a", "b"], maximum: 3), .heartbeat(TaskID(1), token: 2),
-            .progress(TaskID(1), token: 2, [3]), .complete(TaskID(1), token: 2, result: [3]),
-            .fail(TaskID(1), token: 2, reason: [3], isFinal: true), .release(TaskID(1), token: 2),
-            .cancel(TaskID(1)), .register(worker: "w", timeToLive: 5, capacity: 6, labels: ["x"]),
-            .remove(worker: "w"),
+        let good: [any TaskAction] = [
+            AddTask(full), ClaimTasks(worker: "w", kinds: ["a", "b"], maximum: 3),
+            HeartbeatTask(TaskID(1), token: 2),
+            ReportTaskProgress(TaskID(1), token: 2, [3]), CompleteTask(TaskID(1), token: 2, result: [3]),
+            FailTask(TaskID(1), token: 2, reason: [3], isFinal: true), ReleaseTask(TaskID(1), token: 2),
+            CancelTask(TaskID(1)), RegisterWorker(worker: "w", timeToLive: 5, capacity: 6, labels: ["x"]),
+            RemoveWorker(worker: "w"),
         ]
-        let bad: [TaskCommand] = [
-            .add(unsorted), .add(long), .claim(worker: "", kinds: [], maximum: 1),
-            .claim(worker: "w", kinds: ["b", "b"], maximum: 1), .claim(worker: "w", kinds: [], maximum: 0),
-            .progress(TaskID(1), token: 2, [UInt8](repeating: 0, count: Limits.taskNoteBytes + 1)),
-            .register(worker: "w", timeToLive: 0, capacity: 6, labels: []),
-            .register(worker: "w", timeToLive: 5, capacity: 0, labels: []),
+        let bad: [any TaskAction] = [
+            AddTask(unsorted), AddTask(long), ClaimTasks(worker: "", kinds: [], maximum: 1),
+            ClaimTasks(worker: "w", kinds: ["b", "b"], maximum: 1),
+            ClaimTasks(worker: "w", kinds: [], maximum: 0),
+            ReportTaskProgress(TaskID(1), token: 2, [UInt8](repeating: 0, count: Limits.taskNoteBytes + 1)),
+            RegisterWorker(worker: "w", timeToLive: 0, capacity: 6, labels: []),
+            RegisterWorker(worker: "w", timeToLive: 5, capacity: 0, labels: []),
         ]
         for (place, command) in (good + bad).enumerated() {
             var writer = ByteWriter()
-            CoordinationCommand.task(command).encode(into: &writer)
+            AnyAction(command).encode(into: &writer)
             var reader = ByteReader(writer.take())
             let read = try? CoordinationCommand(reading: &reader)
-            #expect(read == (place < good.count ? .task(command) : nil), "\(command)")
+            #expect(read == (place < good.count ? .act(AnyAction(command)) : nil), "\(command)")
         }
         #expect(TaskID("t-12") == TaskID(12))
         for text in ["t-", "t-012", "12", "t-x", "t--1", "t-99999999999999999999"] {
@@ -338,8 +340,8 @@ extension TimedStore {
     @Test func `each step is told, and is one of the specification`() {
         var store = TimedStore()
         let id = store.add()
-        store.task(.release(id, token: store.claim()[0].token))
-        store.task(.complete(id, token: store.claim()[0].token, result: []))
+        store.task(ReleaseTask(id, token: store.claim()[0].token))
+        store.task(CompleteTask(id, token: store.claim()[0].token, result: []))
         let told = store.steps.compactMap { step in
             if case .task(_, let worker, _, let from, let to, let cause) = step {
                 "\(from)-\(to) \(cause) \(worker)"

@@ -67,7 +67,7 @@ struct TurnBackTests {
         var store = Store()
         for (name, times) in [("often", "* * * * *"), ("daily", "0 15 * * *"), ("late", "0 20 * * *")] {
             let plan = SchedulePlan(try Cron(times), NewTask(kind: name))
-            store.apply(.coordinate(.task(.schedule(name, plan))), at: 0)
+            store.apply(.act(PutSchedule(name, plan)), at: 0)
         }
         // It is 14:00, and the clock says 16:00.
         var timer: UInt64 = 0
@@ -85,10 +85,10 @@ struct TurnBackTests {
 
     @Test func `a task from the future does not stand behind those that come until then`() {
         var store = Store()
-        store.apply(.coordinate(.task(.add(NewTask(kind: "early")))), at: 7_200)
+        store.apply(.act(AddTask(NewTask(kind: "early"))), at: 7_200)
         store.turnBack(to: 1)
-        store.apply(.coordinate(.task(.add(NewTask(kind: "late")))), at: 2)
-        let outcome = store.apply(.coordinate(.task(.claim(worker: "w", kinds: [], maximum: 1))), at: 3)
+        store.apply(.act(AddTask(NewTask(kind: "late"))), at: 2)
+        let outcome = store.apply(.act(ClaimTasks(worker: "w", kinds: [], maximum: 1)), at: 3)
         guard case .coordinated(.task(.claimed(let tasks))) = outcome else {
             Issue.record("\(outcome)")
             return

@@ -45,13 +45,15 @@ extension Operation {
     /// The same by a clock that shows `wall`, for a log whose time is ahead: what is to begin at a time of
     /// day begins when so much has passed as is left until then.
     func counting(from wall: WallTime) -> Operation {
-        switch self {
-        case .fenced(let fences, let operation): return .fenced(fences, operation.counting(from: wall))
-        case .coordinate(.task(.add(let task))): return .coordinate(.task(.add(task.counting(from: wall))))
-        case .coordinate(.task(.addMany(let batch))):
-            let items = batch.items.map { TaskBatch.Item($0.task.counting(from: wall), after: $0.after) }
+        if case .fenced(let fences, let operation) = self {
+            return .fenced(fences, operation.counting(from: wall))
+        }
+        switch action {
+        case let add as AddTask: return .act(AddTask(add.task.counting(from: wall)))
+        case let add as AddTaskBatch:
+            let items = add.batch.items.map { TaskBatch.Item($0.task.counting(from: wall), after: $0.after) }
             // The order is the same, so there is no circle.
-            return (try? TaskBatch(items)).map { .coordinate(.task(.addMany($0))) } ?? self
+            return (try? TaskBatch(items)).map { .act(AddTaskBatch($0)) } ?? self
         default: return self
         }
     }

@@ -73,7 +73,7 @@ package struct FoundAccess: AccessAction {
         try f.hidden(&token)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { nil }
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? { nil }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard !state.access.isFounded else { throw .access(.founded) }
@@ -85,13 +85,13 @@ package struct FoundAccess: AccessAction {
 }
 
 /// Holds requests to the rules, or lets everybody do everything.
-package struct SwitchAccess: AccessAction {
+package struct SwitchAccess: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 2)
     package var isEnabled = false
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&isEnabled) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard state.access.isFounded else { throw .access(.notFounded) }
@@ -115,7 +115,8 @@ package struct PutUser: AccessAction {
     }
 
     /// Whoever has just shown his password may choose another one.
-    package func needs(in _: Keyspace, by who: Principal) -> [Need]? {
+    package func needs(in _: Keyspace, by judge: Judge) -> [Need]? {
+        let who = judge.who
         let isOwn = who == Principal(user: user) && roles == nil && !dropsPassword
         return isOwn ? [] : [Need(.admin, .auth)]
     }
@@ -140,13 +141,13 @@ package struct PutUser: AccessAction {
 }
 
 /// Removes a user with his tokens.
-package struct DeleteUser: AccessAction {
+package struct DeleteUser: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 4)
     package var user = ""
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("user", &user) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard state.access.users[user] != nil else { throw .access(.userNotFound(user)) }
@@ -159,7 +160,7 @@ package struct DeleteUser: AccessAction {
 }
 
 /// Makes a role, or gives it other rights.
-package struct PutRole: AccessAction {
+package struct PutRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 5), needsRoom = true
     package var role = "", grants: [Grant] = []
     package init() {}
@@ -168,7 +169,7 @@ package struct PutRole: AccessAction {
         try f.hidden(&grants)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard state.access.isFounded else { throw .access(.notFounded) }
@@ -187,13 +188,13 @@ package struct PutRole: AccessAction {
 }
 
 /// Removes a role that nobody has.
-package struct DeleteRole: AccessAction {
+package struct DeleteRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 6)
     package var role = ""
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("role", &role) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard role != AccessRole.administrator else { throw .access(.fixedRole) }
@@ -219,7 +220,8 @@ package struct MakeToken: AccessAction {
 
     /// Everybody may make tokens for himself; but one that was made by a token must not do more than that,
     /// nor longer.
-    package func needs(in state: Keyspace, by who: Principal) -> [Need]? {
+    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+        let who = judge.who
         var isOwn = who.user == user
         if let id = who.token, let mother = state.access.tokens[id] {
             let ends = mother.end.map { end in
@@ -273,7 +275,8 @@ package struct EndToken: AccessAction {
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
 
     /// Everybody may end his own.
-    package func needs(in state: Keyspace, by who: Principal) -> [Need]? {
+    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+        let who = judge.who
         let isOwn = state.access.tokens[id].map { $0.user == who.user } ?? true
         // Whoever has less than all of the user's rights may end nothing but itself.
         let isWide = who.token.map { $0 == id || state.access.tokens[$0]?.isWide == true } ?? true

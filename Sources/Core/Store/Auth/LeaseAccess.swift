@@ -71,17 +71,6 @@ extension Coordination {
 // MARK: - Permissions
 
 extension Keyspace {
-    /// The permission to create a lease. Permission to acquire a lock or the like includes a lease with a
-    /// generated id, unless that is denied.
-    func needToGrantLease(_ id: String?, by judge: Judge) -> Need {
-        if let id { return Need(.acquire, .leases, id) }
-        let direct = Need(.acquire, .leases, .all(.prefix(Lease.generatedPrefix)))
-        guard judge.knowsOwners, !judge.allows(direct),
-            judge.permissions?.denies(.acquire, .leases, Lease.generatedPrefix) == false
-        else { return direct }
-        return ThingKind.leased.lazy.map { Need(.acquire, $0, .some) }.first(where: judge.allows) ?? direct
-    }
-
     /// The permissions by which a caller reads a lease (`.read`), or renews it and attaches to it
     /// (`.acquire`). If it may not, one of them is a permission that it lacks.
     package func needs(to right: Right, lease id: String, by judge: Judge) -> [Need] {
@@ -104,7 +93,7 @@ extension Keyspace {
         if isOwn, right == .read { return [Need(.read, .leases, .some)] }
         let holds = holds(ofLease: id, limit: Limits.sampledLeaseContents)
         let contents = holds.map { $0.needForHold(right) } + needs(to: right, keysOfLease: id)
-        if isOwn { return lease.isPrivate ? contents : [needToGrantLease(nil, by: judge)] + contents }
+        if isOwn { return lease.isPrivate ? contents : [GrantLease().permission(for: judge)] + contents }
         // Otherwise a lease that was created for one resource is a part of that resource.
         let followsContents =
             lease.isPrivate ? owner == nil || right == .read : owner == nil && !holds.isEmpty
@@ -121,10 +110,10 @@ extension Keyspace {
         return needs
     }
 
-    /// The permissions to revoke a lease or shorten it. Everything under it ends with it, including what
+    /// The permissions that a caller lacks to end the keys and holds under a lease, including those that
     /// other users attached.
-    package func needsToEnd(lease id: String, by judge: Judge) -> [Need] {
-        var needs = needs(to: .acquire, lease: id, by: judge)
+    func missingPermissions(toEndContentsOf id: String, by judge: Judge) -> [Need] {
+        var needs: [Need] = []
         // There may be very many: the first that is forbidden is enough.
         forEachKey(ofLease: id) { row in
             guard unsafe (try? judge.demand(.write, row.record.key)) == nil else { return true }

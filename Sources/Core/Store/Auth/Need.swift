@@ -25,6 +25,12 @@ package struct Need: Sendable, Equatable {
     /// The right to one thing.
     package init(_ right: Right, _ kind: ThingKind, _ name: String) { self.init(right, kind, .name(name)) }
 
+    /// The permission for a lock, an election or a semaphore.
+    init(_ right: Right, _ seat: SeatName) { self.init(right, seat.kind.things, seat.name) }
+
+    /// The same permission for the resource with this name.
+    func scoped(to name: String) -> Need { Need(right, kind, name) }
+
     /// The right to what a grant would say so; nil if it says nothing, or everything.
     package init?(_ right: Right, resource: String) {
         guard let meant = Grant([], to: resource), let kind = meant.kind else { return nil }
@@ -102,7 +108,7 @@ package struct Judge: Sendable {
     }
 
     fileprivate func demand(_ right: Right, _ seat: SeatName) throws(AccessRefusal) {
-        try demand(Need(right, seat.kind.things, seat.name))
+        try demand(Need(right, seat))
     }
 
     fileprivate func demand(_ right: Right, key: [UInt8]) throws(AccessRefusal) {
@@ -221,7 +227,6 @@ extension Keyspace {
         switch command {
         // Only nodes say these.
         case .timers, .agree, .abandon: nil
-        case .lease(let command): needs(of: command, by: judge)
         case .history: [Need(.admin, .cluster)]
         case .cancel(.id(let id)):
             judge.knowsOwners && id.wasSent(by: judge.who.user) ? [] : [Need(.write, .requests)]
@@ -229,93 +234,18 @@ extension Keyspace {
             principal == judge.who.user ? [] : [Need(.write, .requests)]
         case .announce: [Need(.write, .participants)]
         case .act(let action):
-            action.value.needs(in: self, by: judge.who).map {
+            action.value.needs(in: self, by: judge).map {
                 judge.knowsOwners ? $0 + needs(toAttachTo: action.value.attachedLease, by: judge) : $0
             }
-        case .seat(let command): needs(of: command, by: judge)
-        case .task(let command):
-            needs(of: command) + (judge.knowsOwners ? references(in: command, by: judge) : [])
-        case .job(let command):
-            switch command {
-            case .begin, .cancel: [Need(.write, .jobs)]
-            case .claim, .heartbeat, .complete, .fail, .release: [Need(.acquire, .jobs)]
-            }
-        case .participant(let command):
-            switch command {
-            case .register(let name, _, _, _), .remove(let name), .take(let name, _):
-                [Need(.acquire, .participants, name)]
-            case .send(let letter): letter.to.map { Need(.write, .participants, $0.inbox) }
-            }
         }
     }
 
-    private func needs(of command: LeaseCommand, by judge: Judge) -> [Need] {
-        switch command {
-        case .grant(let terms): return [needToGrantLease(terms.id, by: judge)]
-        case .renew(let id, let timeToLive):
-            let isShorter = timeToLive.map { $0 < lease(id)?.terms.timeToLive ?? 0 } ?? false
-            return isShorter ? needsToEnd(lease: id, by: judge) : needs(to: .acquire, lease: id, by: judge)
-        case .revoke(let id): return needsToEnd(lease: id, by: judge)
-        }
-    }
-
-    private func needs(toAttachTo lease: String?, by judge: Judge) -> [Need] {
+    func needs(toAttachTo lease: String?, by judge: Judge) -> [Need] {
         lease.map { needs(to: .acquire, lease: $0, by: judge) } ?? []
     }
 
     private func demand(_ lease: LeaseChoice, of judge: Judge) throws(AccessRefusal) {
         if case .existing(let id) = lease { try judge.demand(all: needs(toAttachTo: id, by: judge)) }
-    }
-
-    private func needs(of command: SeatCommand, by judge: Judge) -> [Need] {
-        func need(_ right: Right, _ seat: SeatName) -> Need { Need(right, seat.kind.things, seat.name) }
-        switch command {
-        case .acquire(let request):
-            return [need(.acquire, request.seat)] + needs(toAttachTo: request.lease, by: judge)
-        case .release(let seat, _), .renew(let seat, _), .proclaim(let seat, _, _):
-            return [need(.acquire, seat)]
-        case .configure(let name, _): return [Need(.write, .semaphores, name)]
-        case .clear(let seat): return [need(.write, seat)]
-        }
-    }
-
-    private func needs(of command: TaskCommand) -> [Need] {
-        /// Of a task that there is not nothing is told but that.
-        func need(_ right: Right, _ id: TaskID) -> [Need] {
-            [task(id).map { Need(right, .tasks, $0.kind).concealed } ?? Need(right, .tasks, .some)]
-        }
-        switch command {
-        case .add(let task): return [Need(.write, .tasks, task.kind)]
-        case .addMany(let batch): return batch.items.map { Need(.write, .tasks, $0.task.kind) }
-        case .claim(_, let kinds, _):
-            return kinds.isEmpty ? [Need(.acquire, .tasks)] : kinds.map { Need(.acquire, .tasks, $0) }
-        case .heartbeat(let id, _), .progress(let id, _, _), .complete(let id, _, _), .fail(let id, _, _, _),
-            .release(let id, _):
-            return need(.acquire, id)
-        case .cancel(let id): return need(.write, id)
-        case .register(let worker, _, _, _), .remove(let worker): return [Need(.acquire, .workers, worker)]
-        // What it adds later it adds for whoever made it.
-        case .schedule(let name, let plan):
-            return [Need(.write, .schedules, name), Need(.write, .tasks, plan.task.kind)]
-        case .unschedule(let name): return [Need(.write, .schedules, name)]
-        }
-    }
-
-    /// The permissions for other resources that a task command names. A dependency reveals the state of its
-    /// task, and a claim uses the capacity of a registered worker.
-    private func references(in command: TaskCommand, by judge: Judge) -> [Need] {
-        func dependencies(of new: NewTask) -> [Need] {
-            new.after.compactMap { task($0)?.kind }.filter { !judge.allows(Need(.write, .tasks, $0)) }
-                .map { Need(.read, .tasks, $0).concealed }
-        }
-        switch command {
-        case .add(let task): return dependencies(of: task)
-        case .addMany(let batch): return batch.items.flatMap { dependencies(of: $0.task) }
-        case .claim(let name, _, _): return worker(name) == nil ? [] : [Need(.acquire, .workers, name)]
-        case .heartbeat, .progress, .complete, .fail, .release, .cancel, .register, .remove, .schedule,
-            .unschedule:
-            return []
-        }
     }
 }
 

@@ -53,13 +53,13 @@ extension Keyspace {
 }
 
 /// Limits somebody, or everybody who has no limits of his own. What is not said is not limited any more.
-package struct PutLimits: AccessAction {
+package struct PutLimits: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 9), needsRoom = true
     package var limits = UseLimits()
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try limits.fields(&f) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard state.access.isFounded else { throw .access(.notFounded) }
@@ -74,13 +74,13 @@ package struct PutLimits: AccessAction {
 }
 
 /// Takes somebody's limits away.
-package struct DeleteLimits: AccessAction {
+package struct DeleteLimits: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 10)
     package var user = ""
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("user", &user) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         if state.access.limits[user] != nil {

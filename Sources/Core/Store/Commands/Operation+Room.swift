@@ -41,22 +41,7 @@ extension CoordinationCommand {
         switch self {
         case .timers, .abandon, .history, .cancel, .agree: false
         case .announce: true
-        case .lease(let command): if case .grant = command { true } else { false }
         case .act(let action): type(of: action.value).needsRoom
-        case .seat(let command):
-            switch command {
-            case .acquire, .configure: true
-            case .release, .renew, .proclaim, .clear: false
-            }
-        case .task(let command):
-            switch command {
-            case .add, .addMany, .schedule: true
-            case .claim, .heartbeat, .progress, .complete, .fail, .release, .cancel, .register, .remove,
-                .unschedule:
-                false
-            }
-        case .job(let command): if case .begin = command { true } else { false }
-        case .participant(let command): if case .send = command { true } else { false }
         }
     }
 }
@@ -67,16 +52,20 @@ extension Operation {
     /// About the bytes that the operation adds to the state.
     package var storedBytes: Int {
         switch self {
-        case .coordinate(.participant(.send(let letter))):
-            // Each recipient gets a copy.
-            return letter.to.count * (letter.body.count + letter.context.count + 4 * RowFootprint.rowOverhead)
-        case .coordinate(let command):
-            var writer = ByteWriter()
-            command.encode(into: &writer)
-            return writer.count + 4 * RowFootprint.rowOverhead
+        case .coordinate(.act(let action)): return action.value.storedBytes
+        case .coordinate(let command): return command.estimatedRowBytes
         case .fenced(_, let operation): return operation.storedBytes
         default: return payloadCount
         }
+    }
+}
+
+extension CoordinationCommand {
+    /// Its encoded size, plus the overhead of the few rows that a command creates.
+    var estimatedRowBytes: Int {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.count + 4 * RowFootprint.rowOverhead
     }
 }
 
@@ -86,22 +75,9 @@ extension Keyspace {
     package func usesReserve(_ operation: Operation) -> Bool {
         switch operation {
         case .fenced(_, let operation): usesReserve(operation)
-        case .coordinate(let command): usesReserve(command)
-        default: false
-        }
-    }
-
-    private func usesReserve(_ command: CoordinationCommand) -> Bool {
+        case .coordinate(.act(let action)): action.value.usesReserve(in: self)
         // With a budget, a new record of a cache evicts an old one.
-        let isUnbounded = !coordination.budget.isSet
-        return switch command {
-        case .task(.claim), .task(.progress), .job(.claim), .job(.complete), .seat(.proclaim): true
-        case .task(.fail(_, _, let reason, _)): !reason.isEmpty
-        case .task(.complete(_, _, let result)): isUnbounded && !result.isEmpty
-        case .task(.register(let name, _, _, _)): worker(name) == nil
-        case .participant(.register(let name, _, _, _)): participant(name) == nil
-        case .cancel: isUnbounded
-        case .act(let action): action.value is ReceiveMessages
+        case .coordinate(.cancel): !coordination.budget.isSet
         default: false
         }
     }

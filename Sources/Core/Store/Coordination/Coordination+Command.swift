@@ -10,8 +10,6 @@ public import Primitives
 public indirect enum CoordinationCommand: Sendable, Equatable {
     /// What the leader says about timers.
     case timers(TimerCommand)
-    /// What is done with leases.
-    case lease(LeaseCommand)
     /// Whoever sent this request no longer waits for its outcome, nor wants what came of it: it gives up its
     /// place in a queue, or gives back what it holds.
     case abandon(RequestID)
@@ -23,29 +21,16 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
     case cancel(RequestName)
     /// What is a value of its own.
     case act(AnyAction)
-    /// What is done with locks, elections and semaphores.
-    case seat(SeatCommand)
     /// Something is said to all nodes.
     case announce(Announcement)
-    /// What is done with tasks and workers.
-    case task(TaskCommand)
-    /// What is done with jobs.
-    case job(JobCommand)
-    /// What is done with client processes that have a name.
-    case participant(ParticipantCommand)
 
     private enum Family: UInt8 {
         case timers = 1
-        case lease = 2
         case abandon = 3
         case history = 50
         case agree = 51
         case cancel = 4
         case announce = 7
-        case task = 8
-        case job = 13
-        case seat = 10
-        case participant = 11
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -53,16 +38,10 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
         case .timers(let command):
             writer.byte(Family.timers.rawValue)
             command.encode(into: &writer)
-        case .lease(let command):
-            writer.byte(Family.lease.rawValue)
-            command.encode(into: &writer)
         case .abandon(let request):
             writer.byte(Family.abandon.rawValue)
             writer.fixed(request.high)
             writer.fixed(request.low)
-        case .seat(let command):
-            writer.byte(Family.seat.rawValue)
-            command.encode(into: &writer)
         case .history(let command):
             writer.byte(Family.history.rawValue)
             command.encode(into: &writer)
@@ -83,15 +62,6 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
         case .announce(let announcement):
             writer.byte(Family.announce.rawValue)
             announcement.encode(into: &writer)
-        case .task(let command):
-            writer.byte(Family.task.rawValue)
-            command.encode(into: &writer)
-        case .job(let command):
-            writer.byte(Family.job.rawValue)
-            command.encode(into: &writer)
-        case .participant(let command):
-            writer.byte(Family.participant.rawValue)
-            command.encode(into: &writer)
         }
     }
 
@@ -99,8 +69,6 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
         let family = try reader.byte()
         switch Family(rawValue: family) {
         case .timers: self = .timers(try TimerCommand(reading: &reader))
-        case .lease: self = .lease(try LeaseCommand(reading: &reader))
-        case .seat: self = .seat(try SeatCommand(reading: &reader))
         case .abandon:
             self = .abandon(try RequestID(reading: &reader))
         case .history: self = .history(try HistoryCommand(reading: &reader))
@@ -112,9 +80,6 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
             default: throw .malformed
             }
         case .announce: self = .announce(try Announcement(reading: &reader))
-        case .task: self = .task(try TaskCommand(reading: &reader))
-        case .job: self = .job(try JobCommand(reading: &reader))
-        case .participant: self = .participant(try ParticipantCommand(reading: &reader))
         case nil: self = .act(try AnyAction(family: family, reading: &reader))
         }
     }
@@ -187,17 +152,12 @@ extension Keyspace {
         let outcome =
             switch command {
             case .timers(let command): carryOut(command, term: term)
-            case .lease(let command): carryOut(command)
             case .abandon(let request): Outcome.coordinated(.abandoned(abandon(request)))
             case .cancel(let request): cancel(request)
-            case .seat(let command): carryOut(command, id: id)
             case .act(let action): carryOut(action.value, for: id)
             case .history(let command): carryOut(command)
             case .agree(let level): agree(on: level)
             case .announce(let announcement): announce(announcement, id: id)
-            case .task(let command): carryOut(command, id: id)
-            case .job(let command): carryOut(command, id: id)
-            case .participant(let command): carryOut(command, id: id)
             }
         grantSeats()
         coordination.shareOutGroups()

@@ -1,26 +1,10 @@
 extension CoordinationOutcome {
     /// Whether the request was applied and now waits in the state: its end comes later, as
     /// ``Coordination/News/settled(_:_:)``.
-    public var isWaiting: Bool {
-        switch self {
-        case .done(let result): result.value.isWaiting
-        case .seat(.waiting): true
-        default: false
-        }
-    }
+    public var isWaiting: Bool { result?.isWaiting ?? false }
 
     /// Whether something new was made.
-    var isCreation: Bool {
-        switch self {
-        case .task(.added(_, _, isNew: true)),
-            .task(.registered(_, isNew: true)), .task(.scheduled(_, isNew: true)), .job(.begun),
-            .participant(.registered(_, _, isNew: true)):
-            true
-        case .done(let result): result.value.isNew
-        case .task(.addedMany(let tasks)): tasks.contains(where: \.isNew)
-        default: false
-        }
-    }
+    var isCreation: Bool { result?.isNew ?? false }
 }
 
 extension Outcome {
@@ -39,12 +23,7 @@ extension Outcome {
 
     /// Whether a receiver of messages, or a worker that asked for tasks, found nothing.
     public var isEmptyReceive: Bool {
-        switch self {
-        case .coordinated(.done(let result)): result.value.isEmpty
-        case .coordinated(.task(.claimed(let tasks))): tasks.isEmpty
-        case .coordinated(.job(.claimed(let part))): part == nil
-        default: false
-        }
+        if case .coordinated(let outcome) = self { outcome.result?.isEmpty ?? false } else { false }
     }
 
     /// Whether there was no such queue. There may be one later.

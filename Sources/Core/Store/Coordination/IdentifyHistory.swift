@@ -25,13 +25,15 @@ package struct IdentifyHistory: Action {
         try f.check(id != .zero, "id", "must not be zero")
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
         nil  // Only a leader proposes it.
     }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> HistoryStamp {
         guard state.history.id == nil else { return state.history }
-        if state.history.isPendingRestore, !isPlanted(.restoreRepeatsNumbers) {
+        var advancesCounters = state.history.isPendingRestore
+        if isPlanted(.restoreRepeatsNumbers) { advancesCounters = false }
+        if advancesCounters {
             state.advanceCounters(to: firstCounter(after:))
             state.coordination.set(RowKey(.firstRevision), state.revision)
         }

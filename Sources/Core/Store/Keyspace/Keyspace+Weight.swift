@@ -22,7 +22,7 @@ extension Keyspace {
 
     private func mayEndLeases(_ command: CoordinationCommand) -> Bool {
         switch command {
-        case .timers(.fire), .lease(.revoke): true
+        case .timers(.fire): true
         case .act(let action): type(of: action.value).endsLeases
         default: false
         }

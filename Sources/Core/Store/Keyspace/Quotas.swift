@@ -37,13 +37,13 @@ extension Limits {
 }
 
 /// Says how much may be stored under a prefix.
-package struct PutQuota: AccessAction {
+package struct PutQuota: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 11), needsRoom = true
     package var quota = Quota()
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try quota.fields(&f) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard state.access.isFounded else { throw .access(.notFounded) }
@@ -67,13 +67,13 @@ package struct PutQuota: AccessAction {
 }
 
 /// Lets as much be stored under a prefix as there is room.
-package struct DeleteQuota: AccessAction {
+package struct DeleteQuota: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 12)
     package var prefix = ""
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("prefix", &prefix) }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { [Need(.admin, .auth)] }
+    package var permission: Need { Need(.admin, .auth) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         if state.quotas.contains(where: { $0.isFor(prefix) }) {

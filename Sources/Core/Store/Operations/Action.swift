@@ -14,7 +14,11 @@ package protocol Action: Fielded {
     /// Not before the cluster has agreed on this level is it proposed.
     static var leastLevel: FormatLevel { get }
     /// The rights that somebody needs for it; nil: it is for everybody.
-    func needs(in state: Keyspace, by who: Principal) -> [Need]?
+    func needs(in state: Keyspace, by judge: Judge) -> [Need]?
+    /// Whether it can grow the state although it is accepted when memory is full.
+    func usesReserve(in state: Keyspace) -> Bool
+    /// An estimate of the bytes that it adds to the state.
+    var storedBytes: Int { get }
     /// The existing lease that it attaches something to, which the caller must be allowed to use.
     var attachedLease: String? { get }
     /// Changes the state, or nothing if it throws.
@@ -29,9 +33,22 @@ extension Action {
     package static var needsRoom: Bool { false }
     package static var endsLeases: Bool { false }
     package static var leastLevel: FormatLevel { .first }
+    package func usesReserve(in _: Keyspace) -> Bool { false }
+    package var storedBytes: Int { CoordinationCommand.act(AnyAction(self)).estimatedRowBytes }
     package var attachedLease: String? { nil }
     package static var nothing: Given? { nil }
     package var waitsFor: RowKey? { nil }
+}
+
+/// An action that always requires a permission. Its route takes the permission from here.
+package protocol AuthorizedAction: Action {
+    /// The permission for the action's own resource. An action that touches further resources, or whose
+    /// resource depends on the state, also implements ``Action/needs(in:by:)`` in terms of this.
+    var permission: Need { get }
+}
+
+extension AuthorizedAction {
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? { [permission] }
 }
 
 /// What came of an action.
@@ -45,12 +62,15 @@ package protocol ActionResult: Coded, Equatable {
     /// Whether the request waits in the state now: its end comes later, as
     /// ``Coordination/News/settled(_:_:)``.
     var isWaiting: Bool { get }
+    /// The result as an outcome: ``CoordinationOutcome/done(_:)``, unless its type has a case of its own.
+    var outcome: CoordinationOutcome { get }
 }
 
 extension ActionResult {
     package var isNew: Bool { false }
     package var isEmpty: Bool { false }
     package var isWaiting: Bool { false }
+    package var outcome: CoordinationOutcome { .done(AnyResult(self)) }
 }
 
 /// The first two bytes of an action, or of what came of one. They are never given to another one.
@@ -126,9 +146,12 @@ extension ActionResult {
 
 /// All actions by their codes.
 enum ActionTable {
-    private static let all: [any Action.Type] =
-        QueueActions.all + BarrierActions.all + GroupActions.all + MemberActions.all
-        + AccessActions.all + [IdentifyHistory.self, SetCacheBudget.self]
+    private static let families: [[any Action.Type]] = [
+        LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
+        TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
+        [IdentifyHistory.self, SetCacheBudget.self],
+    ]
+    private static let all = families.flatMap { $0 }
 
     static let actions = Dictionary(uniqueKeysWithValues: all.map { ($0.code, $0) })
     static let results = Dictionary(all.map { result(of: $0) }) { first, _ in first }
@@ -150,16 +173,36 @@ extension Keyspace {
 
 extension Outcome {
     /// What came of an action.
-    package static func done(_ result: any ActionResult) -> Outcome { .coordinated(.done(AnyResult(result))) }
+    package static func done(_ result: any ActionResult) -> Outcome { .coordinated(result.outcome) }
 
     /// What came of an action, if it was of this kind.
     package func given<Result: ActionResult>(_: Result.Type = Result.self) -> Result? {
-        guard case .coordinated(.done(let result)) = self else { return nil }
-        return result.value as? Result
+        guard case .coordinated(let outcome) = self else { return nil }
+        return outcome.result as? Result
+    }
+}
+
+extension CoordinationOutcome {
+    /// The result of an action, or nil for the outcome of another command.
+    var result: (any ActionResult)? {
+        switch self {
+        case .done(let result): result.value
+        case .lease(let result): result
+        case .seat(let result): result
+        case .task(let result): result
+        case .job(let result): result
+        case .participant(let result): result
+        case .timers, .abandoned, .historyBounds, .agreedLevel, .request, .announced: nil
+        }
     }
 }
 
 extension Operation {
     /// An action as an operation of a command.
     package static func act(_ action: any Action) -> Operation { .coordinate(.act(AnyAction(action))) }
+
+    /// The action that this operation is, or nil. Does not look behind fences.
+    package var action: (any Action)? {
+        if case .coordinate(.act(let action)) = self { action.value } else { nil }
+    }
 }

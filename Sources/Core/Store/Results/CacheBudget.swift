@@ -70,7 +70,7 @@ package struct SetCacheBudget: Action {
     }
 
     /// No route leads here: only the leader proposes it.
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? { nil }
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? { nil }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> CacheBudget {
         state.coordination.adopt(budget)

@@ -237,15 +237,11 @@ extension CoordinationOutcome: Coded {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .timers(let count): writer.form(1, count)
-        case .lease(let outcome): writer.form(2, outcome)
         case .abandoned(let held): writer.form(3, held)
         case .request(let state): writer.form(4, state)
-        case .done(let result): result.encode(into: &writer)
-        case .seat(let outcome): writer.form(10, outcome)
+        case .done, .lease, .seat, .task, .job, .participant:
+            result.map(AnyResult.init)?.encode(into: &writer)
         case .announced(let index): writer.form(7, index)
-        case .task(let outcome): writer.form(8, outcome)
-        case .job(let outcome): writer.form(13, outcome)
-        case .participant(let outcome): writer.form(11, outcome)
         case .historyBounds(let bounds): writer.form(50, bounds)
         case .agreedLevel(let level): writer.form(51, level)
         }
@@ -255,17 +251,12 @@ extension CoordinationOutcome: Coded {
         let family = try reader.byte()
         switch family {
         case 1: self = .timers(try reader.count())
-        case 2: self = .lease(try LeaseOutcome(reading: &reader))
         case 3: self = .abandoned(try reader.bool())
         case 4: self = .request(try RequestState(reading: &reader))
-        case 10: self = .seat(try SeatOutcome(reading: &reader))
         case 7: self = .announced(try reader.counter())
-        case 8: self = .task(try TaskOutcome(reading: &reader))
-        case 13: self = .job(try JobOutcome(reading: &reader))
-        case 11: self = .participant(try ParticipantOutcome(reading: &reader))
         case 50: self = .historyBounds(try HistoryBounds(reading: &reader))
         case 51: self = .agreedLevel(try FormatLevel(reading: &reader))
-        default: self = .done(try AnyResult(family: family, reading: &reader))
+        default: self = try AnyResult(family: family, reading: &reader).value.outcome
         }
     }
 }

@@ -17,7 +17,7 @@ extension RouteEntry {
                 }
             },
             RouteEntry(
-                "switchAuth", .put, "/auth", .admin(.auth), [.enabled] + Parameter.routing
+                "switchAuth", .put, "/auth", .of(SwitchAccess.self), [.enabled] + Parameter.routing
             ) { api, asked throws(Problem) in
                 guard asked.parameters[.enabled] != nil else {
                     throw asked.parameters.missing(.enabled, "true, or false")
@@ -132,7 +132,7 @@ extension RouteEntry {
                 }
             )
         },
-        write("deleteUser", .delete, "/auth/users/{user}", .admin(.auth), DeleteUser.self, isFenced: false) {
+        write("deleteUser", .delete, "/auth/users/{user}", DeleteUser.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.given.name) }
         },
     ]
@@ -173,7 +173,7 @@ extension RouteEntry {
             }
         },
         write(
-            "putRole", .put, "/auth/roles/{role}", .admin(.auth),
+            "putRole", .put, "/auth/roles/{role}", .of(PutRole.self),
             told: { (reply: Reply<PutRole>) in
                 .json(reply.given.isNew ? 201 : 200) { json in
                     json.field("name", reply.given.name)
@@ -186,7 +186,7 @@ extension RouteEntry {
             let grants = try said(asked, api, ["grants"]).grants()
             return PutRole { ($0.role, $0.grants) = (name, grants) }
         },
-        write("deleteRole", .delete, "/auth/roles/{role}", .admin(.auth), DeleteRole.self, isFenced: false) {
+        write("deleteRole", .delete, "/auth/roles/{role}", DeleteRole.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.given.name) }
         },
     ]

@@ -123,7 +123,7 @@ extension Store.Operation {
         switch self {
         case .batch(let puts, _): items += puts.prefix(most).map(\.key)
         case .transaction(let transaction): transaction.name(in: &items, most: most)
-        case .coordinate(.task(.add(let task))): items.append(Array(task.kind.utf8))
+        case .coordinate: if let add = action as? AddTask { items.append(Array(add.task.kind.utf8)) }
         case .typed(_, let operation), .fenced(_, let operation): operation.name(in: &items, most: most)
         default: break
         }

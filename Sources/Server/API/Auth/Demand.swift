@@ -35,6 +35,17 @@ public enum Demand: Sendable, Equatable {
     static func watch(_ kind: ThingKind, _ place: Place = .path) -> Demand { .right(.watch, kind, place) }
     static func acquire(_ kind: ThingKind, _ place: Place = .path) -> Demand { .right(.acquire, kind, place) }
     static func admin(_ kind: ThingKind) -> Demand { .right(.admin, kind, .path) }
+
+    /// The permission that an action declares.
+    static func of<A: AuthorizedAction>(_: A.Type, _ place: Place = .path) -> Demand {
+        let permission = A().permission
+        return .right(permission.right, permission.kind, place)
+    }
+
+    /// The permission that a lock action declares, for one kind of lock.
+    static func of<A: LockAction>(_: A.Type, _ kind: SeatKind) -> Demand {
+        .right(A().permission.right, kind.things, .path)
+    }
 }
 
 extension RouteEntry {

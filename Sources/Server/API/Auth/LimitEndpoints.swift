@@ -11,11 +11,11 @@ extension RouteEntry {
             "listLimits", "/auth/limits", .read(.auth), named: \.user, write: { $1.fields($0) }
         ) { $0.useLimits(after: $1, limit: $2) },
         write(
-            "putLimits", .put, "/auth/limits/{user}", .admin(.auth), PutLimits.self, from: .json,
+            "putLimits", .put, "/auth/limits/{user}", PutLimits.self, from: .json,
             isFenced: false
         ) { reply in .json(reply.given.isNew ? 201 : 200) { $0.fields(reply.action.limits) } },
         write(
-            "deleteLimits", .delete, "/auth/limits/{user}", .admin(.auth), DeleteLimits.self, isFenced: false
+            "deleteLimits", .delete, "/auth/limits/{user}", DeleteLimits.self, isFenced: false
         ) { reply in .json { $0.field("deleted", reply.given.name) } },
     ]
 
@@ -28,10 +28,10 @@ extension RouteEntry {
             }
         ) { $0.quotas(after: $1, limit: $2) },
         write(
-            "putQuota", .put, "/auth/quotas/{prefix...}", .admin(.auth), PutQuota.self, isFenced: false
+            "putQuota", .put, "/auth/quotas/{prefix...}", PutQuota.self, isFenced: false
         ) { reply in .json(reply.given.isNew ? 201 : 200) { $0.fields(reply.action.quota) } },
         write(
-            "deleteQuota", .delete, "/auth/quotas/{prefix...}", .admin(.auth), DeleteQuota.self,
+            "deleteQuota", .delete, "/auth/quotas/{prefix...}", DeleteQuota.self,
             isFenced: false
         ) { reply in .json { $0.field("deleted", reply.given.name) } },
     ]

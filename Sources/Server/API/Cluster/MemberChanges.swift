@@ -62,7 +62,7 @@ extension RouteEntry {
         turn("promoteMember", "/members/{name}/promote", .voter),
         turn("demoteMember", "/members/{name}/demote", .learner),
         RouteEntry(
-            "setMembers", .put, "/members", .admin(.cluster), [.dryRun, .wait] + Parameter.routing
+            "setMembers", .put, "/members", .of(ChangeMembers.self), [.dryRun, .wait] + Parameter.routing
         ) { api, asked throws(Problem) in
             let (change, isDryRun) = try readAll(asked, api)
             guard isDryRun else { return try plan(change, asked, api) }
@@ -77,7 +77,7 @@ extension RouteEntry {
         _ name: String, _ method: HTTP.Method, _ pattern: String,
         _ read: @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> ChangeMembers
     ) -> RouteEntry {
-        RouteEntry(name, method, pattern, .admin(.cluster), [.wait] + Parameter.routing) {
+        RouteEntry(name, method, pattern, .of(ChangeMembers.self), [.wait] + Parameter.routing) {
             api, asked throws(Problem) in try plan(try read(api, asked), asked, api)
         }
     }

@@ -22,22 +22,22 @@ extension RouteEntry {
             }
         },
         write(
-            "putBarrier", .put, "/barriers/{barrier}", .write(.barriers), PutBarrier.self, isFenced: false,
+            "putBarrier", .put, "/barriers/{barrier}", PutBarrier.self, isFenced: false,
             told: tell),
         write(
-            "arriveAtBarrier", .post, "/barriers/{barrier}/arrive", .acquire(.barriers), ArriveAtBarrier.self,
+            "arriveAtBarrier", .post, "/barriers/{barrier}/arrive", ArriveAtBarrier.self,
             isFenced: false,
             told: tell),
         write(
-            "leaveBarrier", .post, "/barriers/{barrier}/leave", .acquire(.barriers), LeaveBarrier.self,
+            "leaveBarrier", .post, "/barriers/{barrier}/leave", LeaveBarrier.self,
             isFenced: false, told: tell
         ),
         write(
-            "resetBarrier", .post, "/barriers/{barrier}/reset", .write(.barriers), ResetBarrier.self,
+            "resetBarrier", .post, "/barriers/{barrier}/reset", ResetBarrier.self,
             isFenced: false, told: tell
         ),
         write(
-            "deleteBarrier", .delete, "/barriers/{barrier}", .write(.barriers), DeleteBarrier.self,
+            "deleteBarrier", .delete, "/barriers/{barrier}", DeleteBarrier.self,
             isFenced: false, told: tell),
     ]
 

@@ -51,9 +51,9 @@ extension RouteEntry {
             return .found { keyspace, _ in check(Int(partition), of: name, token, in: keyspace) }
         },
         write(
-            "putGroup", .put, "/groups/{group}", .write(.groups), PutGroup.self, isFenced: false, told: tell),
+            "putGroup", .put, "/groups/{group}", PutGroup.self, isFenced: false, told: tell),
         RouteEntry(
-            "joinGroup", .post, joinPattern, .acquire(.groups),
+            "joinGroup", .post, joinPattern, .of(JoinGroup.self),
             [.worker, .ttl, .lease, .hold, .onDisconnect] + Parameter.routing
         ) { api, asked throws(Problem) in
             var fields = try AskedFields(asked, joinPattern, .parameters, api)
@@ -66,13 +66,13 @@ extension RouteEntry {
             return .write(try plan(claim, .post, asked, api, mayHold: true, told: tell))
         },
         write(
-            "syncGroup", .post, "/groups/{group}/sync", .acquire(.groups), SyncGroup.self, isFenced: false,
+            "syncGroup", .post, "/groups/{group}/sync", SyncGroup.self, isFenced: false,
             told: tell),
         write(
-            "leaveGroup", .post, "/groups/{group}/leave", .acquire(.groups), LeaveGroup.self, isFenced: false,
+            "leaveGroup", .post, "/groups/{group}/leave", LeaveGroup.self, isFenced: false,
             told: tell),
         write(
-            "deleteGroup", .delete, "/groups/{group}", .write(.groups), DeleteGroup.self, isFenced: false,
+            "deleteGroup", .delete, "/groups/{group}", DeleteGroup.self, isFenced: false,
             told: tell),
     ]
 

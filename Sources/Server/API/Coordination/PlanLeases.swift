@@ -35,24 +35,24 @@ extension NativeAPI {
             }
             terms.lockDelay = delay.milliseconds
         }
-        return .write(try hold(.grant(terms), asked))
+        return .write(try hold(GrantLease(terms), asked))
     }
 
     /// `POST /leases/{id}/renew`.
     func planRenewLease(_ asked: Asked) throws(Problem) -> Plan {
         let id = try leaseID(asked)
         let timeToLive = try timeToLive(asked.parameters)
-        return .write(try lease(.renew(id: id, timeToLive: timeToLive), asked))
+        return .write(try lease(RenewLease(id: id, timeToLive: timeToLive), asked))
     }
 
     /// `GET /leases/{id}/hold`: keeps a lease for as long as the connection stays open.
     func planHoldLease(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try held(try lease(.renew(id: try leaseID(asked), timeToLive: nil), asked), asked))
+        .write(try held(try lease(RenewLease(id: try leaseID(asked), timeToLive: nil), asked), asked))
     }
 
     /// `DELETE /leases/{id}`.
     func planRevokeLease(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try lease(.revoke(id: try leaseID(asked)), asked))
+        .write(try lease(RevokeLease(id: try leaseID(asked)), asked))
     }
 
     /// `GET /leases`, `GET /leases/{id}`.
@@ -118,12 +118,12 @@ extension NativeAPI {
         return text
     }
 
-    private func lease(_ command: LeaseCommand, _ asked: Asked) throws(Problem) -> WritePlan {
-        try write(.operation(.coordinate(.lease(command))), .lease, asked)
+    private func lease(_ action: any LeaseAction, _ asked: Asked) throws(Problem) -> WritePlan {
+        try write(.operation(.act(action)), .lease, asked)
     }
 
-    private func hold(_ command: LeaseCommand, _ asked: Asked) throws(Problem) -> WritePlan {
-        try heldIfAsked(try lease(command, asked), asked)
+    private func hold(_ action: any LeaseAction, _ asked: Asked) throws(Problem) -> WritePlan {
+        try heldIfAsked(try lease(action, asked), asked)
     }
 
     /// The plan of a write that gives something under a lease: with `hold` it is kept for as long as the

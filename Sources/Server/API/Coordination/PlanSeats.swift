@@ -19,12 +19,8 @@ extension NativeAPI {
         case .renewSemaphore: return .write(try renew(.semaphore, asked))
         case .proclaim: return .write(try proclaim(asked))
         case .putSemaphore: return .write(try configure(asked))
-        case .breakLock:
-            let seat = try seatName(.lock, asked)
-            return .write(try change(.clear(seat), seat, asked))
-        case .deleteSemaphore:
-            let seat = try seatName(.semaphore, asked)
-            return .write(try change(.clear(seat), seat, asked))
+        case .breakLock: return .write(try change(BreakLock(try seatName(.lock, asked)), asked))
+        case .deleteSemaphore: return .write(try change(BreakLock(try seatName(.semaphore, asked)), asked))
         case .watchLock: return try planSeatWatch(.lock, asked)
         case .watchElection: return try planSeatWatch(.election, asked)
         case .getLock, .checkLock, .listLocks: return try look(.lock, asked)
@@ -56,7 +52,7 @@ extension NativeAPI {
         request.lease = try parameters.text(.lease)
         if let timeToLive = try timeToLive(parameters) { request.timeToLive = timeToLive }
         request.wait = try seatWait(parameters)
-        var plan = try change(.acquire(request), seat, asked)
+        var plan = try change(AcquireLock(request), asked)
         if try parameters.flag(.hold) {
             try refuseOnceKey(asked)
             plan.hold = HoldPlan(endsAtOnce: true)
@@ -78,12 +74,12 @@ extension NativeAPI {
 
     private func release(_ kind: SeatKind, _ asked: Asked) throws(Problem) -> WritePlan {
         let seat = try seatName(kind, asked)
-        return try change(.release(seat, token: try token(asked)), seat, asked)
+        return try change(ReleaseLock(seat, token: try token(asked)), asked)
     }
 
     private func renew(_ kind: SeatKind, _ asked: Asked) throws(Problem) -> WritePlan {
         let seat = try seatName(kind, asked)
-        return try change(.renew(seat, token: try token(asked)), seat, asked)
+        return try change(RenewLock(seat, token: try token(asked)), asked)
     }
 
     private func proclaim(_ asked: Asked) throws(Problem) -> WritePlan {
@@ -92,7 +88,7 @@ extension NativeAPI {
             throw Problem(.badRequest, "proclaim needs value").with("parameter", .text("value"))
         }
         let value = try text(.value, asked.parameters, most: Store.Limits.seatValueBytes)
-        return try change(.proclaim(seat, token: try token(asked), value: value), seat, asked)
+        return try change(ProclaimValue(seat, token: try token(asked), value: value), asked)
     }
 
     private func configure(_ asked: Asked) throws(Problem) -> WritePlan {
@@ -101,7 +97,7 @@ extension NativeAPI {
             throw Problem(.badRequest, "a semaphore needs permits, how many it has")
                 .with("parameter", .text("permits"))
         }
-        return try change(.configure(seat.name, permits: permits), seat, asked)
+        return try change(PutSemaphore(seat.name, permits: permits), asked)
     }
 
     private func look(_ kind: SeatKind, _ asked: Asked) throws(Problem) -> Plan {
@@ -149,10 +145,8 @@ extension NativeAPI {
         return text
     }
 
-    private func change(
-        _ command: SeatCommand, _ seat: SeatName, _ asked: Asked
-    ) throws(Problem) -> WritePlan {
-        try write(.operation(.coordinate(.seat(command))), .seat(seat), asked)
+    private func change(_ action: any LockAction, _ asked: Asked) throws(Problem) -> WritePlan {
+        try write(.operation(.act(action)), .seat(action.seat), asked)
     }
 }
 

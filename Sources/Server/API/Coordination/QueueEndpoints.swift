@@ -28,28 +28,27 @@ extension RouteEntry {
                 json.field("ready", queue.ready)
             }
         },
-        write("putQueue", .put, "/queues/{queue}", .write(.queues), PutQueue.self, from: .json) { reply in
+        write("putQueue", .put, "/queues/{queue}", PutQueue.self, from: .json) { reply in
             .json(reply.given.isNew ? 201 : 200) { write(settings: reply.given.queue, to: &$0) }
         },
-        write("enqueue", .post, "/queues/{queue}", .write(.queues), Enqueue.self) { reply in
+        write("enqueue", .post, "/queues/{queue}", Enqueue.self) { reply in
             .json(reply.given.isNew ? 201 : 200) { json in
                 json.field("id", reply.given.id.description)
                 if !reply.given.isNew { json.field("duplicate", true) }
                 json.field("revision", reply.given.revision)
             }
         },
-        write("receiveMessages", .post, "/queues/{queue}/receive", .acquire(.queues), ReceiveMessages.self) {
+        write("receiveMessages", .post, "/queues/{queue}/receive", ReceiveMessages.self) {
             reply in
             alone(reply).map { .raw($0) } ?? .fields(reply.given)
         },
-        write("acknowledgeMessage", .post, "/queues/{queue}/ack", .acquire(.queues), AcknowledgeMessage.self)
-        { reply in
+        write("acknowledgeMessage", .post, "/queues/{queue}/ack", AcknowledgeMessage.self) { reply in
             .fields(reply.given) { $0.field("acknowledged", true) }
         },
-        write("returnMessage", .post, "/queues/{queue}/nack", .acquire(.queues), ReturnMessage.self),
-        write("extendMessage", .post, "/queues/{queue}/extend", .acquire(.queues), ExtendMessage.self),
-        write("purgeQueue", .delete, "/queues/{queue}/messages", .write(.queues), PurgeQueue.self),
-        write("deleteQueue", .delete, "/queues/{queue}", .write(.queues), DeleteQueue.self),
+        write("returnMessage", .post, "/queues/{queue}/nack", ReturnMessage.self),
+        write("extendMessage", .post, "/queues/{queue}/extend", ExtendMessage.self),
+        write("purgeQueue", .delete, "/queues/{queue}/messages", PurgeQueue.self),
+        write("deleteQueue", .delete, "/queues/{queue}", DeleteQueue.self),
     ]
 
     private static func write(listed queue: Queue, to json: inout JSONWriter) {

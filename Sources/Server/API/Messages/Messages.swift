@@ -196,11 +196,11 @@ extension WritePlan {
     /// Notes when the logged message is sent, and what this node has to say of it to its recipients' homes.
     public mutating func note(_ stamp: Stamp, context: [UInt8]) {
         guard case .message(var message, let names) = form,
-            case .operation(.coordinate(.participant(.send(var letter)))) = change
+            case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage
         else { return }
         message.stamp = stamp
-        letter.context = context
+        send.letter.context = context
         form = .message(message, names)
-        change = .operation(.coordinate(.participant(.send(letter))))
+        change = .operation(.act(send))
     }
 }

@@ -49,7 +49,7 @@ extension NativeAPI {
             timeToLive: Int64(message.ttl.milliseconds))
         return .write(
             try write(
-                .operation(.coordinate(.participant(.send(letter)))), .message(message, names), asked,
+                .operation(.act(SendLoggedMessage(letter))), .message(message, names), asked,
                 once: message.once))
     }
 

@@ -61,16 +61,16 @@ extension NativeAPI {
             throw Problem(
                 .badRequest, "'\(readable(name.utf8))' stands for nodes: a participant has another name")
         }
-        let command = ParticipantCommand.register(
+        let action = RegisterParticipant(
             name: name, home: settings.nodeName, moves: try asked.parameters.flag(.move),
             timeToLive: try timeToLive(asked.parameters) ?? 30_000)
-        return .write(try heldIfAsked(try participant(command, name, asked), asked))
+        return .write(try heldIfAsked(try participant(action, name, asked), asked))
     }
 
     /// `DELETE /participants/{participant}`.
     func planRemoveParticipant(_ asked: Asked) throws(Problem) -> Plan {
         let name = try participantName(asked)
-        return .write(try participant(.remove(name: name), name, asked))
+        return .write(try participant(RemoveParticipant(name: name), name, asked))
     }
 
     /// `GET /participants` and `GET /participants/{participant}`.
@@ -138,9 +138,9 @@ extension NativeAPI {
     }
 
     private func participant(
-        _ command: ParticipantCommand, _ name: String, _ asked: Asked
+        _ action: any ParticipantAction, _ name: String, _ asked: Asked
     ) throws(Problem) -> WritePlan {
-        try write(.operation(.coordinate(.participant(command))), .participant, asked)
+        try write(.operation(.act(action)), .participant, asked)
     }
 
     // MARK: Answers

@@ -44,11 +44,22 @@ extension RouteEntry {
     }
 
     /// A request that carries out an action, and answers with the fields of what came of it.
-    static func write<A: Action>(
-        _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand, _ action: A.Type,
+    static func write<A: AuthorizedAction>(
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ action: A.Type,
         from source: Source = .parameters
     ) -> RouteEntry where A.Given: Fielded {
-        write(name, method, pattern, demand, action, from: source) { .fields($0.given) }
+        write(name, method, pattern, action, from: source) { .fields($0.given) }
+    }
+
+    /// A route that performs an action and requires the permission that the action declares.
+    static func write<A: AuthorizedAction>(
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ action: A.Type,
+        from source: Source = .parameters,
+        isFenced: Bool = true, mayHold: Bool = false, told: @escaping @Sendable (Reply<A>) -> Telling
+    ) -> RouteEntry {
+        write(
+            name, method, pattern, .of(action), action, from: source, isFenced: isFenced, mayHold: mayHold,
+            told: told)
     }
 
     /// A request that carries out an action.

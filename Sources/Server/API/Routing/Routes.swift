@@ -132,13 +132,15 @@ extension RouteEntry {
     private static let leases: [RouteEntry] = [
         route(.listLeases, .get, "/leases", .read(.leases), Parameter.freshness + [.limit, .cursor]),
         route(
-            .grantLease, .post, "/leases", .acquire(.leases, .some),
+            .grantLease, .post, "/leases", .of(GrantLease.self, .some),
             [.ttl, .id, .name, .meta, .onExpire, .lockDelay, .hold, .onDisconnect] + Parameter.routing),
         route(.getLease, .get, "/leases/{id}", .read(.leases, .some), Parameter.freshness + [.keys]),
-        route(.revokeLease, .delete, "/leases/{id}", .acquire(.leases, .some), Parameter.routing),
-        route(.renewLease, .post, "/leases/{id}/renew", .acquire(.leases, .some), [.ttl] + Parameter.routing),
+        route(.revokeLease, .delete, "/leases/{id}", .of(RevokeLease.self, .some), Parameter.routing),
         route(
-            .holdLease, .get, "/leases/{id}/hold", .acquire(.leases, .some),
+            .renewLease, .post, "/leases/{id}/renew", .of(RenewLease.self, .some),
+            [.ttl] + Parameter.routing),
+        route(
+            .holdLease, .get, "/leases/{id}/hold", .of(RenewLease.self, .some),
             [.onDisconnect] + Parameter.routing),
         route(.getRequest, .get, "/requests/{id}", .identity, Parameter.freshness),
         route(.cancelRequest, .post, "/requests/{id}/cancel", .identity, Parameter.routing),
@@ -148,61 +150,64 @@ extension RouteEntry {
         route(
             .listTasks, .get, "/tasks", .read(.tasks, .parameter(.kind)),
             Parameter.freshness + [.state, .kind, .limit, .cursor]),
-        route(.addTask, .post, "/tasks", .write(.tasks, .some), Parameter.fenced),
+        route(.addTask, .post, "/tasks", .of(AddTask.self, .some), Parameter.fenced),
         // Before the next but one, which would fit too.
         route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .after, .max, .wait]),
         route(
-            .claimTasks, .post, "/tasks/claim", .acquire(.tasks, .some),
+            .claimTasks, .post, "/tasks/claim", .of(ClaimTasks.self, .some),
             [.worker, .kinds, .max, .wait] + Parameter.fenced),
         route(.getTask, .get, "/tasks/{task}", .read(.tasks, .task), Parameter.freshness + [.wait]),
-        route(.cancelTask, .delete, "/tasks/{task}", .write(.tasks, .task), Parameter.fenced),
+        route(.cancelTask, .delete, "/tasks/{task}", .of(CancelTask.self, .task), Parameter.fenced),
         route(
-            .heartbeatTask, .post, "/tasks/{task}/heartbeat", .acquire(.tasks, .task),
+            .heartbeatTask, .post, "/tasks/{task}/heartbeat", .of(HeartbeatTask.self, .task),
             [.token] + Parameter.fenced),
         route(
-            .progressTask, .post, "/tasks/{task}/progress", .acquire(.tasks, .task),
+            .progressTask, .post, "/tasks/{task}/progress", .of(ReportTaskProgress.self, .task),
             [.token] + Parameter.fenced),
         route(
-            .completeTask, .post, "/tasks/{task}/complete", .acquire(.tasks, .task),
+            .completeTask, .post, "/tasks/{task}/complete", .of(CompleteTask.self, .task),
             [.token] + Parameter.fenced),
         route(
-            .failTask, .post, "/tasks/{task}/fail", .acquire(.tasks, .task),
+            .failTask, .post, "/tasks/{task}/fail", .of(FailTask.self, .task),
             [.token, .final] + Parameter.fenced),
         route(
-            .releaseTask, .post, "/tasks/{task}/release", .acquire(.tasks, .task), [.token] + Parameter.fenced
+            .releaseTask, .post, "/tasks/{task}/release", .of(ReleaseTask.self, .task),
+            [.token] + Parameter.fenced
         ),
         route(
             .listWorkers, .get, "/workers", .read(.workers, .some), Parameter.freshness + [.limit, .cursor]),
         route(
-            .registerWorker, .put, "/workers/{worker}", .acquire(.workers),
+            .registerWorker, .put, "/workers/{worker}", .of(RegisterWorker.self),
             [.ttl, .capacity, .labels, .hold, .onDisconnect]
                 + Parameter.fenced),
-        route(.removeWorker, .delete, "/workers/{worker}", .acquire(.workers), Parameter.fenced),
+        route(.removeWorker, .delete, "/workers/{worker}", .of(RemoveWorker.self), Parameter.fenced),
         route(
             .listSchedules, .get, "/schedules", .read(.schedules), Parameter.freshness + [.limit, .cursor]),
-        route(.putSchedule, .put, "/schedules/{schedule}", .write(.schedules), Parameter.fenced),
+        route(.putSchedule, .put, "/schedules/{schedule}", .of(PutSchedule.self), Parameter.fenced),
         route(.getSchedule, .get, "/schedules/{schedule}", .read(.schedules), Parameter.freshness),
-        route(.deleteSchedule, .delete, "/schedules/{schedule}", .write(.schedules), Parameter.fenced),
+        route(.deleteSchedule, .delete, "/schedules/{schedule}", .of(DeleteSchedule.self), Parameter.fenced),
     ]
 
     private static let jobs: [RouteEntry] = [
         route(.listJobs, .get, "/jobs", .read(.jobs), Parameter.freshness + [.limit, .cursor]),
-        route(.beginJob, .post, "/jobs", .write(.jobs), Parameter.fenced),
+        route(.beginJob, .post, "/jobs", .of(BeginJob.self), Parameter.fenced),
         route(.getJob, .get, "/jobs/{job}", .read(.jobs), Parameter.freshness + [.wait]),
-        route(.cancelJob, .delete, "/jobs/{job}", .write(.jobs), Parameter.fenced),
+        route(.cancelJob, .delete, "/jobs/{job}", .of(CancelJob.self), Parameter.fenced),
         // Before the next one, which would fit too.
         route(
-            .claimPart, .post, "/jobs/{job}/parts/claim", .acquire(.jobs),
+            .claimPart, .post, "/jobs/{job}/parts/claim", .of(ClaimPart.self),
             [.worker, .wait] + Parameter.fenced),
-        route(.completePart, .post, "/jobs/{job}/parts/{part}", .acquire(.jobs), [.token] + Parameter.fenced),
         route(
-            .heartbeatPart, .post, "/jobs/{job}/parts/{part}/heartbeat", .acquire(.jobs),
+            .completePart, .post, "/jobs/{job}/parts/{part}", .of(CompletePart.self),
             [.token] + Parameter.fenced),
         route(
-            .failPart, .post, "/jobs/{job}/parts/{part}/fail", .acquire(.jobs),
+            .heartbeatPart, .post, "/jobs/{job}/parts/{part}/heartbeat", .of(HeartbeatPart.self),
+            [.token] + Parameter.fenced),
+        route(
+            .failPart, .post, "/jobs/{job}/parts/{part}/fail", .of(FailPart.self),
             [.token, .final] + Parameter.fenced),
         route(
-            .releasePart, .post, "/jobs/{job}/parts/{part}/release", .acquire(.jobs),
+            .releasePart, .post, "/jobs/{job}/parts/{part}/release", .of(ReleasePart.self),
             [.token] + Parameter.fenced),
     ]
 
@@ -211,12 +216,12 @@ extension RouteEntry {
             .listParticipants, .get, "/participants", .read(.participants),
             Parameter.freshness + [.limit, .cursor]),
         route(
-            .registerParticipant, .put, "/participants/{participant}", .acquire(.participants),
+            .registerParticipant, .put, "/participants/{participant}", .of(RegisterParticipant.self),
             [.ttl, .move, .hold, .onDisconnect] + Parameter.routing),
         route(
             .getParticipant, .get, "/participants/{participant}", .read(.participants), Parameter.freshness),
         route(
-            .removeParticipant, .delete, "/participants/{participant}", .acquire(.participants),
+            .removeParticipant, .delete, "/participants/{participant}", .of(RemoveParticipant.self),
             Parameter.routing),
         route(.readParticipantState, .get, "/participants/{participant}/state", .read(.participants), [.at]),
         route(
@@ -238,12 +243,16 @@ extension RouteEntry {
             .listLocks, .get, "/locks", .read(.locks, .prefix),
             Parameter.freshness + [.prefix, .limit, .cursor]),
         route(.getLock, .get, "/locks/{name}", .read(.locks), Parameter.freshness + [.limit]),
-        route(.breakLock, .delete, "/locks/{name}", .write(.locks), Parameter.routing),
+        route(.breakLock, .delete, "/locks/{name}", .of(BreakLock.self, .lock), Parameter.routing),
         route(
-            .acquireLock, .post, "/locks/{name}/acquire", .acquire(.locks),
+            .acquireLock, .post, "/locks/{name}/acquire", .of(AcquireLock.self, .lock),
             [.owner, .ttl, .lease, .wait, .mode, .hold] + Parameter.routing),
-        route(.renewLock, .post, "/locks/{name}/renew", .acquire(.locks), [.token] + Parameter.routing),
-        route(.releaseLock, .post, "/locks/{name}/release", .acquire(.locks), [.token] + Parameter.routing),
+        route(
+            .renewLock, .post, "/locks/{name}/renew", .of(RenewLock.self, .lock), [.token] + Parameter.routing
+        ),
+        route(
+            .releaseLock, .post, "/locks/{name}/release", .of(ReleaseLock.self, .lock),
+            [.token] + Parameter.routing),
         route(.checkLock, .get, "/locks/{name}/check", .read(.locks), Parameter.freshness + [.token]),
         route(
             .watchLock, .get, "/locks/{name}/watch", .watch(.locks),
@@ -253,15 +262,17 @@ extension RouteEntry {
             Parameter.freshness + [.prefix, .limit, .cursor]),
         route(.getElection, .get, "/elections/{name}", .read(.elections), Parameter.freshness + [.limit]),
         route(
-            .campaign, .post, "/elections/{name}/campaign", .acquire(.elections),
+            .campaign, .post, "/elections/{name}/campaign", .of(AcquireLock.self, .election),
             [.candidate, .value, .ttl, .lease, .wait, .priority, .hold] + Parameter.routing),
         route(
-            .proclaim, .post, "/elections/{name}/proclaim", .acquire(.elections),
+            .proclaim, .post, "/elections/{name}/proclaim", .of(ProclaimValue.self),
             [.token, .value] + Parameter.routing),
         route(
-            .renewLeadership, .post, "/elections/{name}/renew", .acquire(.elections),
+            .renewLeadership, .post, "/elections/{name}/renew", .of(RenewLock.self, .election),
             [.token] + Parameter.routing),
-        route(.resign, .post, "/elections/{name}/resign", .acquire(.elections), [.token] + Parameter.routing),
+        route(
+            .resign, .post, "/elections/{name}/resign", .of(ReleaseLock.self, .election),
+            [.token] + Parameter.routing),
         route(
             .watchElection, .get, "/elections/{name}/watch", .watch(.elections),
             Parameter.freshness + [.limit, .max, .wait]),
@@ -269,16 +280,20 @@ extension RouteEntry {
             .listSemaphores, .get, "/semaphores", .read(.semaphores, .prefix),
             Parameter.freshness + [.prefix, .limit, .cursor]),
         route(.getSemaphore, .get, "/semaphores/{name}", .read(.semaphores), Parameter.freshness + [.limit]),
-        route(.putSemaphore, .put, "/semaphores/{name}", .write(.semaphores), [.permits] + Parameter.routing),
-        route(.deleteSemaphore, .delete, "/semaphores/{name}", .write(.semaphores), Parameter.routing),
         route(
-            .acquireSemaphore, .post, "/semaphores/{name}/acquire", .acquire(.semaphores),
+            .putSemaphore, .put, "/semaphores/{name}", .of(PutSemaphore.self),
+            [.permits] + Parameter.routing),
+        route(
+            .deleteSemaphore, .delete, "/semaphores/{name}", .of(BreakLock.self, .semaphore),
+            Parameter.routing),
+        route(
+            .acquireSemaphore, .post, "/semaphores/{name}/acquire", .of(AcquireLock.self, .semaphore),
             [.permits, .owner, .ttl, .lease, .wait, .hold] + Parameter.routing),
         route(
-            .renewSemaphore, .post, "/semaphores/{name}/renew", .acquire(.semaphores),
+            .renewSemaphore, .post, "/semaphores/{name}/renew", .of(RenewLock.self, .semaphore),
             [.token] + Parameter.routing),
         route(
-            .releaseSemaphore, .post, "/semaphores/{name}/release", .acquire(.semaphores),
+            .releaseSemaphore, .post, "/semaphores/{name}/release", .of(ReleaseLock.self, .semaphore),
             [.token] + Parameter.routing),
     ]
 

@@ -38,7 +38,7 @@ extension NativeAPI {
     /// `POST /jobs`: the body says what there is to do, and how the results become one.
     func planBeginJob(_ asked: Asked) throws(Problem) -> Plan {
         try expectJSON(asked.request)
-        return .write(try job(.begin(try JobReader.read(asked.request.body)), asked))
+        return .write(try job(BeginJob(try JobReader.read(asked.request.body)), asked))
     }
 
     /// `POST /jobs/{job}/parts/claim`.
@@ -46,7 +46,7 @@ extension NativeAPI {
         let (id, parameters) = (try jobID(asked), asked.parameters)
         let claim = JobForm.Claim(
             job: id, worker: try parameters.worker(), wait: try patience(parameters))
-        return .write(try job(.claim(id, worker: claim.worker), asked, JobForm(claim: claim)))
+        return .write(try job(ClaimPart(id, worker: claim.worker), asked, JobForm(claim: claim)))
     }
 
     /// `POST /jobs/{job}/parts/{part}` and what is below it: what the holder of a claim says.
@@ -66,20 +66,20 @@ extension NativeAPI {
             }
             try limit(result.json.count, to: Store.Limits.partResultBytes, "a result")
             return .write(
-                try job(.complete(id, part: part, token: token, result.kind, result.json), asked))
+                try job(CompletePart(id, part: part, token: token, result.kind, result.json), asked))
         case .failPart:
             try limit(body.count, to: Store.Limits.taskNoteBytes, "a reason")
             let isFinal = try asked.parameters.flag(.final)
             return .write(
-                try job(.fail(id, part: part, token: token, reason: body, isFinal: isFinal), asked))
-        case .releasePart: return .write(try job(.release(id, part: part, token: token), asked))
-        default: return .write(try job(.heartbeat(id, part: part, token: token), asked))
+                try job(FailPart(id, part: part, token: token, reason: body, isFinal: isFinal), asked))
+        case .releasePart: return .write(try job(ReleasePart(id, part: part, token: token), asked))
+        default: return .write(try job(HeartbeatPart(id, part: part, token: token), asked))
         }
     }
 
     /// `DELETE /jobs/{job}`.
     func planCancelJob(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try job(.cancel(try jobID(asked)), asked))
+        .write(try job(CancelJob(try jobID(asked)), asked))
     }
 
     /// `GET /jobs` and `GET /jobs/{job}`.
@@ -96,9 +96,9 @@ extension NativeAPI {
     }
 
     private func job(
-        _ command: JobCommand, _ asked: Asked, _ form: JobForm = JobForm()
+        _ action: any JobAction, _ asked: Asked, _ form: JobForm = JobForm()
     ) throws(Problem) -> WritePlan {
-        try write(.operation(.coordinate(.job(command))), .job(form), asked)
+        try write(.operation(.act(action)), .job(form), asked)
     }
 
     private func jobID(_ asked: Asked) throws(Problem) -> JobID {

@@ -10,12 +10,12 @@ extension NativeAPI {
     func planPutSchedule(_ asked: Asked) throws(Problem) -> Plan {
         let name = try thing("schedule", asked)
         try expectJSON(asked.request)
-        return .write(try task(.schedule(name, try SchedulePlan(json: asked.request.body)), asked))
+        return .write(try task(PutSchedule(name, try SchedulePlan(json: asked.request.body)), asked))
     }
 
     /// `DELETE /schedules/{schedule}`.
     func planDeleteSchedule(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try task(.unschedule(try thing("schedule", asked)), asked))
+        .write(try task(DeleteSchedule(try thing("schedule", asked)), asked))
     }
 
     static func problem(_ mistake: Cron.Mistake) -> Problem {

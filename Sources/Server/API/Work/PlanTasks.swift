@@ -47,9 +47,9 @@ extension NativeAPI {
     func planAddTask(_ asked: Asked) throws(Problem) -> Plan {
         try expectJSON(asked.request)
         switch try NewTasks(asked.request.body) {
-        case .one(let new): return .write(try task(.add(new), asked))
+        case .one(let new): return .write(try task(AddTask(new), asked))
         case .many(let batch, let names):
-            return .write(try task(.addMany(batch), asked, TaskForm(names: names)))
+            return .write(try task(AddTaskBatch(batch), asked, TaskForm(names: names)))
         }
     }
 
@@ -62,9 +62,9 @@ extension NativeAPI {
         let claim = TaskForm.Claim(
             worker: worker, kinds: kinds, wantsItems: maximum ?? 1 > 1,
             wait: try patience(parameters))
-        let command = TaskCommand.claim(worker: worker, kinds: kinds, maximum: Int(maximum ?? 1))
+        let action = ClaimTasks(worker: worker, kinds: kinds, maximum: Int(maximum ?? 1))
         return .write(
-            try write(.operation(.coordinate(.task(command))), .task(TaskForm(claim: claim)), asked))
+            try write(.operation(.act(action)), .task(TaskForm(claim: claim)), asked))
     }
 
     /// `POST /tasks/{task}/…`: what the holder of a claim says.
@@ -77,16 +77,16 @@ extension NativeAPI {
             throw Problem(
                 .contentTooLarge, "what is said here has up to \(most) bytes, this has \(body.count)")
         }
-        let command: TaskCommand =
+        let action: any TaskAction =
             switch route {
-            case .progressTask: .progress(id, token: token, body)
-            case .completeTask: .complete(id, token: token, result: body)
+            case .progressTask: ReportTaskProgress(id, token: token, body)
+            case .completeTask: CompleteTask(id, token: token, result: body)
             case .failTask:
-                .fail(id, token: token, reason: body, isFinal: try parameters.flag(.final))
-            case .releaseTask: .release(id, token: token)
-            default: .heartbeat(id, token: token)
+                FailTask(id, token: token, reason: body, isFinal: try parameters.flag(.final))
+            case .releaseTask: ReleaseTask(id, token: token)
+            default: HeartbeatTask(id, token: token)
             }
-        return .write(try task(command, asked))
+        return .write(try task(action, asked))
     }
 
     /// `GET /tasks/watch`.
@@ -96,23 +96,23 @@ extension NativeAPI {
 
     /// `DELETE /tasks/{task}`.
     func planCancelTask(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try task(.cancel(try taskID(asked)), asked))
+        .write(try task(CancelTask(try taskID(asked)), asked))
     }
 
     /// `PUT /workers/{worker}`.
     func planRegisterWorker(_ asked: Asked) throws(Problem) -> Plan {
         let (name, parameters) = (try thing("worker", asked), asked.parameters)
         let most = UInt64(Store.Limits.workerCapacity)
-        let command = TaskCommand.register(
+        let action = RegisterWorker(
             worker: name, timeToLive: try milliseconds(.ttl, parameters, from: 1) ?? 30_000,
             capacity: Int(try parameters.number(.capacity, in: 1...most) ?? most),
             labels: try names(.labels, parameters, most: Store.Limits.taskLabels))
-        return .write(try heldIfAsked(try task(command, asked), asked))
+        return .write(try heldIfAsked(try task(action, asked), asked))
     }
 
     /// `DELETE /workers/{worker}`.
     func planRemoveWorker(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try task(.remove(worker: try thing("worker", asked)), asked))
+        .write(try task(RemoveWorker(worker: try thing("worker", asked)), asked))
     }
 
     /// `GET` of tasks, workers and schedules, and of one of them.
@@ -152,9 +152,9 @@ extension NativeAPI {
     }
 
     func task(
-        _ command: TaskCommand, _ asked: Asked, _ form: TaskForm = TaskForm()
+        _ action: any TaskAction, _ asked: Asked, _ form: TaskForm = TaskForm()
     ) throws(Problem) -> WritePlan {
-        try write(.operation(.coordinate(.task(command))), .task(form), asked)
+        try write(.operation(.act(action)), .task(form), asked)
     }
 
     private func taskID(_ asked: Asked) throws(Problem) -> TaskID {

@@ -48,8 +48,8 @@ extension NodeLoop {
     /// Why the node may not end a hold by this command for its client; nil if it may. It goes by the
     /// permissions at the request's start, so that a lease is still revoked when its holder's token expires.
     func denial(ofEnd command: CoordinationCommand, on connection: ConnectionID) -> AccessRefusal? {
-        guard case .lease(.revoke(let id)) = command, let judge = leaseCaller(on: connection)?.known.judge
+        guard case .act(let action) = command, let judge = leaseCaller(on: connection)?.known.judge
         else { return nil }
-        return judge.refusal(of: node.replica.keyspace.needsToEnd(lease: id, by: judge))
+        return action.value.needs(in: node.replica.keyspace, by: judge).flatMap(judge.refusal)
     }
 }

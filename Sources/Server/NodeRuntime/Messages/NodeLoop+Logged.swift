@@ -51,7 +51,7 @@ extension NodeLoop {
         inboxes.beginTaking(numbers, from: name)
         let token = requests.insert(.taking(.init(inbox: name, numbers: numbers, client: client)))
         submit(
-            .coordinate(.participant(.take(inbox: name, numbers))), token: token,
+            .act(AcknowledgeInbox(inbox: name, numbers)), token: token,
             id: requestIDs.next(at: wall), deadline: now + (client?.plan.freshness.timeout ?? .seconds(5)),
             on: client?.connection)
     }

@@ -42,7 +42,7 @@ extension NodeLoop {
         // A lease that was only renewed may be another user's, and the caller is no longer known.
         if case .coordinated(.lease(.renewed)) = outcome, node.replica.keyspace.access.isEnabled { return }
         guard plan.hold?.endsAtOnce == true, let lease = heldLease(outcome) else { return }
-        carryOutUnattended(.lease(.revoke(id: lease.id)))
+        carryOutUnattended(.act(AnyAction(RevokeLease(id: lease.id))))
     }
 
     /// Whether a request has a place or a hold of its own in the state; a lease alone is none.
@@ -110,7 +110,7 @@ extension NodeLoop {
         guard let wish = plan.hold else { return }
         let isHeld = isHeld(by: request)
         let end: CoordinationCommand? =
-            !wish.endsAtOnce ? nil : isHeld ? .abandon(request) : .lease(.revoke(id: lease.id))
+            !wish.endsAtOnce ? nil : isHeld ? .abandon(request) : .act(AnyAction(RevokeLease(id: lease.id)))
         if let end, let denial = denial(ofEnd: end, on: connection) {
             return answer(
                 connection, api.problem(NativeAPI.problem(denial), traits: plan.traits, context: context()))
@@ -150,7 +150,7 @@ extension NodeLoop {
             } else if hold.renewAt <= now {
                 let token = requests.insert(.renewal(connection, since: now))
                 submit(
-                    .coordinate(.lease(.renew(id: hold.lease, timeToLive: nil))), token: token,
+                    .act(RenewLease(id: hold.lease, timeToLive: nil)), token: token,
                     id: requestIDs.next(at: wall), deadline: hold.isSafeUntil, on: nil)
                 hold.renewAt = now + Self.renewalInterval(hold.timeToLive)
             }

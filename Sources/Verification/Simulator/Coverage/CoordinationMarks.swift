@@ -170,19 +170,9 @@ final class CoordinationMarks: FactListener {
         case (.coordinate(.timers(.elapsed)), _): book.hit(.timeLeftRecorded)
         case (.coordinate(.timers(.fire)), _):
             book.hit(.leaseExpiredWithKeys, if: leasedKeys > ghost.keys.values.count { $0 != nil })
-        case (.coordinate(.lease(.grant)), .coordinated(.lease(.granted(let lease)))):
-            renewed[lease.id] = term
-            expired.remove(lease.id)
-        case (.coordinate(.lease(.renew(let id, _))), .coordinated):
-            book.hit(.leaseRenewed)
-            renewed[id] = term
-        case (.coordinate(.lease(.renew(let id, _))), .refused):
-            book.hit(.leaseRenewalTooLate, if: expired.contains(id))
-        case (.coordinate(.seat(let command)), .coordinated(.seat(let outcome))):
-            if case (.release, .released(false)) = (command, outcome) { book.hit(.seatReleasedAgain) }
-            if case .waiting = outcome { waiting[request] = term }
         case (.coordinate(.act(let action)), _):
             if outcome.given(ReceivedMessages.self) != nil { receivers.insert(request) }
+            if case .coordinated(.seat(.waiting)) = outcome { waiting[request] = term }
             look(action.value, outcome, term)
         case (.coordinate(.abandon(let other)), .coordinated(.abandoned(true))): abandoned(other, ghost)
         default: break
@@ -202,6 +192,15 @@ final class CoordinationMarks: FactListener {
 
     private func look(_ action: any Action, _ outcome: Outcome, _ term: Term) {
         switch (action, outcome) {
+        case (is GrantLease, .coordinated(.lease(.granted(let lease)))):
+            renewed[lease.id] = term
+            expired.remove(lease.id)
+        case (let renew as RenewLease, .coordinated):
+            book.hit(.leaseRenewed)
+            renewed[renew.id] = term
+        case (let renew as RenewLease, .refused):
+            book.hit(.leaseRenewalTooLate, if: expired.contains(renew.id))
+        case (is ReleaseLock, .coordinated(.seat(.released(false)))): book.hit(.seatReleasedAgain)
         case (is ReceiveMessages, .coordinated):
             for message in outcome.given(ReceivedMessages.self)?.items ?? [] {
                 book.hit(.messageRedelivered, if: message.attempt > 1)

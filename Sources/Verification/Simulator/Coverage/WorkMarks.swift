@@ -68,9 +68,9 @@ final class WorkMarks: FactListener {
                 if let outcome = applied.ownOutcome { look(ghost.command.operation, outcome, ghost) }
             }
         case .returned(let operation):
-            guard case .write(.coordinate(.task(.complete(_, let token, _))), _) = operation.action,
+            guard case .write(let write, _) = operation.action, let complete = write.action as? CompleteTask,
                 case .written(.refused(.coordination(.task(.notHolder))))? = operation.outcome,
-                let ended = ended[token]
+                let ended = ended[complete.token]
             else { return }
             book.hit(.taskClaimEndedOnTheWay, if: ended > operation.invoked)
         case .started(let node):
@@ -125,10 +125,9 @@ final class WorkMarks: FactListener {
 
     private func look(_ operation: Store.Operation, _ outcome: Outcome, _ ghost: CoordinationGhost) {
         switch (operation, outcome) {
-        case (.coordinate(.job(.complete(let id, _, _, _, _))), _): look(at: id, outcome, ghost)
         case (_, .refused(.coordination(.group(.otherGeneration)))):
             book.hit(.memberOfOldGeneration)
-        case (.coordinate(.task(let command)), _): look(command, outcome, ghost)
+        case (.coordinate(.act(let action)), _): look(action.value, outcome, ghost)
         case (.coordinate(.timers(.fire)), _):
             book.hit(.taskWorkerGone, if: ghost.hasStep(.workerGone))
             for schedule in ghost.work?.schedules ?? [] {
@@ -143,11 +142,6 @@ final class WorkMarks: FactListener {
                 if: inboxes.messages.keys.contains {
                     CoordinationClient.participants.contains($0) && !names.contains($0)
                 })
-        case (.coordinate(.participant(.take(_, let numbers))), .coordinated):
-            book.hit(.loggedTakenTwice, if: numbers.contains { taken.contains($0) })
-            taken.formUnion(numbers)
-        case (.coordinate(.participant(.send)), .coordinated(.participant(.sent(let deliveries)))):
-            book.hit(.loggedForOneOfTwo, if: deliveries.contains(.unknown))
         default: break
         }
     }
@@ -164,23 +158,30 @@ final class WorkMarks: FactListener {
         }
     }
 
-    private func look(_ command: TaskCommand, _ outcome: Outcome, _ ghost: CoordinationGhost) {
-        switch (command, outcome) {
-        case (.complete(let id, let token, _), .refused(.coordination(.task(.notHolder)))):
-            let task = ghost.work?.tasks.first { $0.id == id }
+    private func look(_ action: any Action, _ outcome: Outcome, _ ghost: CoordinationGhost) {
+        switch (action, outcome) {
+        case (let complete as CompletePart, _): look(at: complete.id, outcome, ghost)
+        case (let acknowledge as AcknowledgeInbox, .coordinated):
+            book.hit(.loggedTakenTwice, if: acknowledge.numbers.contains { taken.contains($0) })
+            taken.formUnion(acknowledge.numbers)
+        case (is SendLoggedMessage, .coordinated(.participant(.sent(let deliveries)))):
+            book.hit(.loggedForOneOfTwo, if: deliveries.contains(.unknown))
+        case (let complete as CompleteTask, .refused(.coordination(.task(.notHolder)))):
+            let task = ghost.work?.tasks.first { $0.id == complete.id }
             if case .claimed(let claim)? = task?.standing {
-                book.hit(.taskFinishedByOther, if: claim.token > token)
+                book.hit(.taskFinishedByOther, if: claim.token > complete.token)
             }
-        case (.complete, .coordinated(.task(.completed))):
+        case (is CompleteTask, .coordinated(.task(.completed))):
             book.hit(.taskCompletedAgain, if: !ghost.hasStep(.completed))
             book.hit(.taskReadyAfterOthers, if: ghost.hasStep(.due))
-        case (.claim(let name, _, _), .coordinated(.task(.claimed([])))):
+        case (let request as ClaimTasks, .coordinated(.task(.claimed([])))):
+            let name = request.worker
             guard let worker = ghost.work?.workers.first(where: { $0.name == name }) else { return }
             let claims = ghost.work?.tasks.count { task in
                 if case .claimed(let claim) = task.standing { claim.worker == name } else { false }
             }
             book.hit(.taskWorkerFull, if: claims ?? 0 >= worker.capacity)
-        case (.add, .coordinated(.task(.added(_, _, isNew: false)))): book.hit(.taskRepeated)
+        case (is AddTask, .coordinated(.task(.added(_, _, isNew: false)))): book.hit(.taskRepeated)
         default: break
         }
     }

@@ -24,10 +24,10 @@ extension LifecycleSimulation {
         switch random.below(12) {
         case 0...2:
             let lock = SeatName(.lock, "lock\(random.below(3))")
-            return .coordinate(.seat(.acquire(SeatRequest(lock, owner: "c\(lastToken)", timeToLive: 500))))
-        case 3: return .coordinate(.lease(.grant(LeaseTerms(id: nil, timeToLive: 500, end: .delete))))
-        case 4: return .coordinate(.task(.add(NewTask(kind: "a", payload: []))))
-        case 5: return .coordinate(.task(.claim(worker: "w\(lastToken)", kinds: [], maximum: 1)))
+            return .act(AcquireLock(SeatRequest(lock, owner: "c\(lastToken)", timeToLive: 500)))
+        case 3: return .act(GrantLease(LeaseTerms(id: nil, timeToLive: 500, end: .delete)))
+        case 4: return .act(AddTask(NewTask(kind: "a", payload: [])))
+        case 5: return .act(ClaimTasks(worker: "w\(lastToken)", kinds: [], maximum: 1))
         case 6: return .act(Enqueue { $0.queue = "q" })
         case 7: return .act(ReceiveMessages { ($0.queue, $0.visibility) = ("q", 1_000) })
         default: return drawPut()

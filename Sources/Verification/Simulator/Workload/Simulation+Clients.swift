@@ -199,9 +199,9 @@ extension Simulation {
         let asked = CoordinationClient.Asked(operation: operation, once: record.once)
         clients[place].coordination.learn(asked, outcome)
         guard let keyspace = nodes[record.node].core?.replica.keyspace else { return }
-        switch operation {
-        case .coordinate(.participant): clients[place].coordination.read(keyspace)
-        case .coordinate(.job): clients[place].coordination.readJobs(keyspace)
+        switch operation.action {
+        case is any ParticipantAction: clients[place].coordination.read(keyspace)
+        case is any JobAction: clients[place].coordination.readJobs(keyspace)
         default: break
         }
     }

@@ -9,7 +9,7 @@ enum BarrierActions {
 }
 
 /// Makes a barrier, or gives it other terms.
-package struct PutBarrier: Action {
+package struct PutBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 1), needsRoom = true
     package var barrier = "", terms = BarrierTerms()
     package init() {}
@@ -19,9 +19,7 @@ package struct PutBarrier: Action {
         try terms.fields(&f)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .barriers, barrier)]
-    }
+    package var permission: Need { Need(.write, .barriers, barrier) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> BarrierOutcome {
         guard var found = state.coordination.barrier(barrier) else {
@@ -41,7 +39,7 @@ package struct PutBarrier: Action {
 }
 
 /// A party arrives.
-package struct ArriveAtBarrier: Action {
+package struct ArriveAtBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 2), needsRoom = true
     package var barrier = "", arrival = Arrival()
     package init() {}
@@ -53,9 +51,7 @@ package struct ArriveAtBarrier: Action {
 
     package var attachedLease: String? { arrival.lease }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .barriers, barrier)]
-    }
+    package var permission: Need { Need(.acquire, .barriers, barrier) }
 
     package func carryOut(
         in state: inout Keyspace, for request: RequestID
@@ -80,7 +76,7 @@ package struct ArriveAtBarrier: Action {
 }
 
 /// A party leaves, and waits so many milliseconds for all others to leave too.
-package struct LeaveBarrier: Action {
+package struct LeaveBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 3)
     package var barrier = "", member = "", wait: Int64 = 0
     package init() {}
@@ -91,9 +87,7 @@ package struct LeaveBarrier: Action {
         try f("wait", &wait, .span(0...Limits.queueMilliseconds))
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .barriers, barrier)]
-    }
+    package var permission: Need { Need(.acquire, .barriers, barrier) }
 
     package func carryOut(
         in state: inout Keyspace, for request: RequestID
@@ -106,7 +100,7 @@ package struct LeaveBarrier: Action {
 }
 
 /// Breaks the current generation and begins another one.
-package struct ResetBarrier: Action {
+package struct ResetBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 4)
     package var barrier = ""
     package init() {}
@@ -114,9 +108,7 @@ package struct ResetBarrier: Action {
         try f("barrier", &barrier, .name.needed)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .barriers, barrier)]
-    }
+    package var permission: Need { Need(.write, .barriers, barrier) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> BarrierOutcome {
         var found = try state.demandBarrier(barrier)
@@ -129,7 +121,7 @@ package struct ResetBarrier: Action {
 }
 
 /// Removes a barrier.
-package struct DeleteBarrier: Action {
+package struct DeleteBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 5)
     package var barrier = ""
     package init() {}
@@ -137,9 +129,7 @@ package struct DeleteBarrier: Action {
         try f("barrier", &barrier, .name.needed)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .barriers, barrier)]
-    }
+    package var permission: Need { Need(.write, .barriers, barrier) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> BarrierOutcome {
         state.coordination.delete(try state.demandBarrier(barrier))

@@ -12,7 +12,7 @@ enum GroupActions {
 }
 
 /// Makes a group, or changes what is said of it.
-package struct PutGroup: Action {
+package struct PutGroup: AuthorizedAction {
     package static let code = ActionCode(12, 1), needsRoom = true
     package var group = "", partitions: Int?, strategy: GroupStrategy?
     /// In milliseconds.
@@ -26,9 +26,7 @@ package struct PutGroup: Action {
         try f("revocation", &revocationTime, .span(1...Limits.queueMilliseconds).asked(from: 100))
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .groups, group)]
-    }
+    package var permission: Need { Need(.write, .groups, group) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> GroupOutcome {
         guard var found = state.group(group) else {
@@ -60,7 +58,7 @@ package struct PutGroup: Action {
 }
 
 /// Makes a worker a member, or begins its time anew.
-package struct JoinGroup: Action {
+package struct JoinGroup: AuthorizedAction {
     package static let code = ActionCode(12, 2)
     package var group = "", worker = ""
     /// In milliseconds.
@@ -73,9 +71,7 @@ package struct JoinGroup: Action {
         try f("ttl", &timeToLive, .lifetime)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .groups, group)]
-    }
+    package var permission: Need { Need(.acquire, .groups, group) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> GroupOutcome {
         guard state.group(group) != nil else { throw .group(.notFound(group)) }
@@ -110,7 +106,7 @@ package struct JoinGroup: Action {
 /// Joins as one particular process, which the member's lease identifies. Without a lease the process is a new
 /// one: it replaces a member of its name, whose lease ends and whose tokens become stale (like Kafka's static
 /// membership, KIP-345). With a lease it only renews, so a fenced process cannot take the name back.
-package struct ClaimMembership: Action {
+package struct ClaimMembership: AuthorizedAction {
     package static let code = ActionCode(120, 1), endsLeases = true, leastLevel = FormatLevel.memberFencing
     /// The group, the worker and its time to live.
     package var join = JoinGroup()
@@ -122,7 +118,7 @@ package struct ClaimMembership: Action {
         try f("lease", &lease, .lease)
     }
 
-    package func needs(in state: Keyspace, by who: Principal) -> [Need]? { join.needs(in: state, by: who) }
+    package var permission: Need { join.permission }
 
     package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> GroupOutcome {
         if let lease {
@@ -140,7 +136,7 @@ package struct ClaimMembership: Action {
 }
 
 /// A member has seen this generation, and stopped whatever is not its own any more.
-package struct SyncGroup: Action {
+package struct SyncGroup: AuthorizedAction {
     package static let code = ActionCode(12, 3)
     package var group = "", worker = "", generation: UInt64 = 0
     package init() {}
@@ -151,13 +147,12 @@ package struct SyncGroup: Action {
         try f("generation", &generation, .any.needed, "what the member was told last")
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .groups, group)]
-    }
+    package var permission: Need { Need(.acquire, .groups, group) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> GroupOutcome {
-        let member = try state.demandMember(worker, of: group)
-        guard member.generation == generation || isPlanted(.oldGenerationCounts) else {
+        var member = try state.demandMember(worker, of: group)
+        if isPlanted(.oldGenerationCounts) { member.generation = generation }
+        guard member.generation == generation else {
             throw .group(.otherGeneration(named: generation, current: member.generation))
         }
         _ = state.renewLease(member.lease)
@@ -167,7 +162,7 @@ package struct SyncGroup: Action {
 }
 
 /// A member has stopped everything, and goes.
-package struct LeaveGroup: Action {
+package struct LeaveGroup: AuthorizedAction {
     package static let code = ActionCode(12, 4), endsLeases = true
     package var group = "", worker = ""
     package init() {}
@@ -177,9 +172,7 @@ package struct LeaveGroup: Action {
         try f("worker", &worker, .name.needed, Limits.aboutWorkers)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .groups, group)]
-    }
+    package var permission: Need { Need(.acquire, .groups, group) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> GroupOutcome {
         let member = try state.demandMember(worker, of: group)
@@ -189,7 +182,7 @@ package struct LeaveGroup: Action {
 }
 
 /// Removes a group with its members.
-package struct DeleteGroup: Action {
+package struct DeleteGroup: AuthorizedAction {
     package static let code = ActionCode(12, 5), endsLeases = true
     package var group = ""
     package init() {}
@@ -197,9 +190,7 @@ package struct DeleteGroup: Action {
         try f("group", &group, .name.needed)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .groups, group)]
-    }
+    package var permission: Need { Need(.write, .groups, group) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> GroupOutcome {
         guard state.group(group) != nil else { throw .group(.notFound(group)) }

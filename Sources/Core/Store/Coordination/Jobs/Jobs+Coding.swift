@@ -62,61 +62,6 @@ extension NewJob: Coded {
     }
 }
 
-extension JobCommand: Coded {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .begin(let job): writer.form(1, job)
-        case .claim(let id, let worker): writer.form(2, id, worker)
-        case .heartbeat(let id, let part, let token): Self.encode(3, id, part, token, into: &writer)
-        case .complete(let id, let part, let token, let kind, let result):
-            Self.encode(4, id, part, token, into: &writer)
-            writer.byte(kind.rawValue)
-            writer.sized(result)
-        case .fail(let id, let part, let token, let reason, let isFinal):
-            Self.encode(5, id, part, token, into: &writer)
-            writer.sized(reason)
-            writer.bool(isFinal)
-        case .release(let id, let part, let token): Self.encode(6, id, part, token, into: &writer)
-        case .cancel(let id): writer.form(7, id)
-        }
-    }
-
-    private static func encode(
-        _ code: UInt8, _ id: JobID, _ part: UInt32, _ token: UInt64, into writer: inout ByteWriter
-    ) {
-        writer.byte(code)
-        id.encode(into: &writer)
-        writer.varint(UInt64(part))
-        writer.varint(token)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let code = try reader.byte()
-        switch code {
-        case 1: self = .begin(try NewJob(reading: &reader))
-        case 2: self = .claim(try JobID(reading: &reader), worker: try reader.name())
-        case 3...6:
-            let id = try JobID(reading: &reader)
-            let (part, token) = (try reader.number32(), try reader.varint())
-            switch code {
-            case 3: self = .heartbeat(id, part: part, token: token)
-            case 4:
-                let kind = try ResultKind(reading: &reader)
-                let result = [UInt8](try reader.sized())
-                guard result.count <= Limits.partResultBytes else { throw .malformed }
-                self = .complete(id, part: part, token: token, kind, result)
-            case 5:
-                let reason = [UInt8](try reader.sized())
-                guard reason.count <= Limits.taskNoteBytes else { throw .malformed }
-                self = .fail(id, part: part, token: token, reason: reason, isFinal: try reader.bool())
-            default: self = .release(id, part: part, token: token)
-            }
-        case 7: self = .cancel(try JobID(reading: &reader))
-        default: throw .malformed
-        }
-    }
-}
-
 // MARK: - Rows
 
 extension JobRecord: Coded {

@@ -231,24 +231,6 @@ public struct JobRecord: Sendable, Equatable {
     public var isRunning: Bool { standing == .running }
 }
 
-/// What is done with jobs.
-public enum JobCommand: Sendable, Equatable {
-    /// Begins a job.
-    case begin(NewJob)
-    /// Hands out a part.
-    case claim(JobID, worker: String)
-    /// The holder is alive: its time begins anew.
-    case heartbeat(JobID, part: UInt32, token: UInt64)
-    /// The part is done, with this result.
-    case complete(JobID, part: UInt32, token: UInt64, ResultKind, [UInt8])
-    /// The part could not be done, for this reason; the job is given up if that is final.
-    case fail(JobID, part: UInt32, token: UInt64, reason: [UInt8], isFinal: Bool)
-    /// The holder does not want it: nothing failed.
-    case release(JobID, part: UInt32, token: UInt64)
-    /// The job is called off.
-    case cancel(JobID)
-}
-
 /// What became of a job or a part.
 public enum JobOutcome: Sendable, Equatable {
     /// There is a job, with so many parts.

@@ -4,16 +4,6 @@ public import Primitives
 // consistency", 1989): a right that ends by itself unless it is renewed. Keys and holds that were put under a
 // lease end with it, all at one revision.
 
-/// What is done with leases.
-public enum LeaseCommand: Sendable, Equatable {
-    /// A new lease.
-    case grant(LeaseTerms)
-    /// Starts a lease's time again, with another time to live if one is given, in milliseconds.
-    case renew(id: String, timeToLive: Int64?)
-    /// Ends a lease now.
-    case revoke(id: String)
-}
-
 /// What is asked for with a new lease.
 public struct LeaseTerms: Sendable, Equatable {
     /// What becomes of the keys under a lease when it ends.
@@ -95,32 +85,6 @@ extension Lease: Coded {
 // MARK: - State machine
 
 extension Keyspace {
-    mutating func carryOut(_ command: LeaseCommand) -> Outcome {
-        switch command {
-        case .grant(let terms):
-            if let id = terms.id, coordination.has(RowKey(.lease, id)) {
-                return .refused(.coordination(.leaseExists(id)))
-            }
-            guard hasRoom else { return .refused(.coordination(.full)) }
-            let lease = grantLease(terms, isPrivate: false)
-            coordination.setOwner(sender?.who.user, ofLease: lease.id)
-            return .coordinated(.lease(.granted(lease)))
-        case .renew(let id, let timeToLive):
-            if isPlanted(.renewalRevives), lease(id) == nil {
-                let terms = LeaseTerms(id: id, timeToLive: timeToLive ?? 1_000)
-                return .coordinated(.lease(.renewed(grantLease(terms, isPrivate: false))))
-            }
-            guard let lease = renewLease(id, timeToLive: timeToLive) else {
-                return .refused(.coordination(.leaseNotFound(id)))
-            }
-            return .coordinated(.lease(.renewed(lease)))
-        case .revoke(let id):
-            guard lease(id) != nil else { return .refused(.coordination(.leaseNotFound(id))) }
-            let ended = endLeases([id])
-            return .coordinated(.lease(.revoked(keys: ended.keys, holds: ended.holds, revision: revision)))
-        }
-    }
-
     /// Whether coordination may hold more rows.
     var hasRoom: Bool {
         coordination.count < Limits.coordinationRows && coordination.byteCount < Limits.coordinationBytes
@@ -162,7 +126,8 @@ extension Keyspace {
     /// Begins a lease's time anew, with another time to live if one is given; nil if there is no such lease.
     mutating func renewLease(_ id: String, timeToLive: Int64? = nil) -> Lease? {
         guard var lease = lease(id) else { return nil }
-        if !isPlanted(.renewalKeepsTimer) { coordination.disarm(lease.timer) }
+        if isPlanted(.renewalKeepsTimer) { lease.timer = 0 }
+        coordination.disarm(lease.timer)
         if let timeToLive, timeToLive != lease.terms.timeToLive {
             lease.terms.timeToLive = timeToLive
             // Whoever renews it for a connection looks again.
@@ -183,7 +148,8 @@ extension Keyspace {
             coordination.removeLease(id)
             coordination.news.append(.changed(RowKey(.lease, id)))
             coordination.news.append(.stepped(.lease(id, haveExpired ? .expired : .revoked)))
-            if !(haveExpired && isPlanted(.expiryLeavesKeys)) { ended.append(lease) }
+            ended.append(lease)
+            if isPlanted(.expiryLeavesKeys), haveExpired { ended.removeLast() }
             for hold in holds(ofLease: id) {
                 coordination.remove(RowKey(.leasedHold, id, hold.bytes))
                 coordination.endHold(
@@ -242,31 +208,5 @@ extension LeaseTerms: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         writer.values(id, timeToLive, end.rawValue, lockDelay, name, meta)
-    }
-}
-
-extension LeaseCommand: Coded {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .grant(let terms): writer.form(1, terms)
-        case .renew(let id, let timeToLive):
-            writer.byte(2)
-            writer.string(id)
-            writer.signed(timeToLive ?? 0)
-        case .revoke(let id): writer.form(3, id)
-        }
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        switch try reader.byte() {
-        case 1: self = .grant(try LeaseTerms(reading: &reader))
-        case 2:
-            let id = try reader.string()
-            let timeToLive = try reader.signed()
-            guard timeToLive >= 0 else { throw .malformed }
-            self = .renew(id: id, timeToLive: timeToLive == 0 ? nil : timeToLive)
-        case 3: self = .revoke(id: try reader.string())
-        default: throw .malformed
-        }
     }
 }

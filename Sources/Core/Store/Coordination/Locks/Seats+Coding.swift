@@ -3,7 +3,6 @@ package import Primitives
 // The binary forms of what is said and remembered about things that are held.
 //
 //   name:    kind, string
-//   command: kind (1 acquire, 2 release, 3 renew, 4 proclaim, 5 configure, 6 clear), name, fields
 
 extension SeatName: Coded {
     package func encode(into writer: inout ByteWriter) {
@@ -81,39 +80,6 @@ extension SeatRequest: Coded {
             kind == .semaphore || permits == 1, kind == .election || priority == 0 && value.isEmpty,
             kind == .lock || mode == .write
         else { throw .malformed }
-    }
-}
-
-extension SeatCommand: Coded {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .acquire(let request): writer.form(1, request)
-        case .release(let seat, let token): writer.form(2, seat, token)
-        case .renew(let seat, let token): writer.form(3, seat, token)
-        case .proclaim(let seat, let token, let value): writer.form(4, seat, token, value)
-        case .configure(let name, let permits): writer.form(5, name, permits)
-        case .clear(let seat): writer.form(6, seat)
-        }
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        switch try reader.byte() {
-        case 1: self = .acquire(try SeatRequest(reading: &reader))
-        case 2: self = .release(try SeatName(reading: &reader), token: try reader.varint())
-        case 3: self = .renew(try SeatName(reading: &reader), token: try reader.varint())
-        case 4:
-            let seat = try SeatName(reading: &reader)
-            guard seat.kind == .election else { throw .malformed }
-            self = .proclaim(
-                seat, token: try reader.varint(), value: try reader.text(upTo: Limits.seatValueBytes))
-        case 5:
-            let name = try reader.string()
-            let permits = try reader.varint()
-            guard Limits.isName(name), (1...Limits.seatPermits).contains(permits) else { throw .malformed }
-            self = .configure(name, permits: permits)
-        case 6: self = .clear(try SeatName(reading: &reader))
-        default: throw .malformed
-        }
     }
 }
 

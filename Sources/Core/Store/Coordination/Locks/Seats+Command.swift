@@ -5,61 +5,14 @@ import Primitives
 // the same moment.
 
 extension Keyspace {
-    mutating func carryOut(_ command: SeatCommand, id: RequestID) -> Outcome {
-        switch command {
-        case .acquire(let request): acquire(request, id)
-        case .release(let seat, let token): release(seat, token)
-        case .renew(let seat, let token): renew(seat, token)
-        case .proclaim(let seat, let token, let value): proclaim(seat, token, value)
-        case .configure(let name, let permits): configure(SeatName(.semaphore, name), permits)
-        case .clear(let seat): clear(seat)
-        }
-    }
-
-    private mutating func acquire(_ request: SeatRequest, _ id: RequestID) -> Outcome {
-        if let known = seatOutcome(of: id) { return .coordinated(.seat(known)) }
-        if let lease = request.lease, self.lease(lease) == nil {
-            return .refused(.coordination(.leaseNotFound(lease)))
-        }
-        let seat = request.seat
-        let row = coordination.seat(seat)
-        if seat.kind == .semaphore {
-            guard let row else { return .refused(.coordination(.seat(.notFound(seat)))) }
-            guard request.permits <= row.permits else {
-                return .refused(
-                    .coordination(
-                        .seat(.tooManyPermits(seat, wanted: request.permits, permits: row.permits))))
-            }
-        }
-        let state = row ?? SeatRow()
-        guard hasRoom else { return .refused(.coordination(.full)) }
-        let isFirst = state.waiters == 0 || (isPlanted(.readerOvertakes) && request.mode == .read)
-        if isFirst, state.admits(seat.kind, request.mode, permits: request.permits) {
-            let waiter = SeatWaiter(request, id, at: lastTime)
-            return .coordinated(.seat(.granted(grant(seat, waiter, .granted, user: sender?.who.user))))
-        }
-        guard request.wait > 0 else {
-            let block = block(seat, position: Int(state.waiters) + 1)
-            return .refused(.coordination(.seat(.held(block))))
-        }
-        guard state.waiters < Limits.seatWaiters else {
-            return .refused(.coordination(.seat(.tooManyWaiters(seat))))
-        }
-        let place = coordination.enqueue(request, id, at: lastTime, state)
-        if request.lease == nil { coordination.setOwner(sender?.who.user, ofWaiter: place) }
-        // Only candidates can come before others who wait.
-        let position =
-            seat.kind == .election ? coordination.position(of: place) : Int(state.waiters) + 1
-        return .coordinated(.seat(.waiting(position: position)))
-    }
-
     /// Grants an eligible request. A lease that is created for it belongs to `user`.
-    private mutating func grant(
+    mutating func grant(
         _ seat: SeatName, _ waiter: SeatWaiter, _ cause: SeatCause, user: String?
     ) -> SeatGrant {
         let lease = waiter.lease ?? grantLease(LeaseTerms(timeToLive: waiter.timeToLive), isPrivate: true).id
         if waiter.lease == nil { coordination.setOwner(user, ofLease: lease) }
-        let token = isPlanted(.tokenRepeats) ? coordination.lastNumber : coordination.nextNumber()
+        if isPlanted(.tokenRepeats) { coordination.lastNumber -= 1 }
+        let token = coordination.nextNumber()
         let hold = SeatHold(
             request: waiter.request, owner: waiter.owner, mode: waiter.mode, permits: waiter.permits,
             value: waiter.value, lease: lease, since: lastTime, revision: revision)
@@ -78,74 +31,8 @@ extension Keyspace {
         return grant(seat, token, hold)
     }
 
-    private mutating func release(_ seat: SeatName, _ token: UInt64) -> Outcome {
-        guard let hold = hold(seat, token) else {
-            // Tokens that were held once are not remembered: any number that may have been one passes for
-            // one, unless it is known to be that of another thing's holder.
-            guard token <= coordination.lastNumber, !coordination.has(RowKey(token: token)) else {
-                return .refused(.coordination(.seat(.notHolder(seat, token: token))))
-            }
-            return .coordinated(.seat(.released(false)))
-        }
-        giveBack(seat.hold(token), hold, .released)
-        return .coordinated(.seat(.released(true)))
-    }
-
-    private mutating func renew(_ seat: SeatName, _ token: UInt64) -> Outcome {
-        guard let hold = hold(seat, token) else {
-            return .refused(.coordination(.seat(.notHolder(seat, token: token))))
-        }
-        _ = carryOut(LeaseCommand.renew(id: hold.lease, timeToLive: nil))
-        return .coordinated(.seat(.renewed(grant(seat, token, hold))))
-    }
-
-    private mutating func proclaim(_ seat: SeatName, _ token: UInt64, _ value: String) -> Outcome {
-        guard var hold = hold(seat, token) else {
-            return .refused(.coordination(.seat(.notHolder(seat, token: token))))
-        }
-        guard hasRoom else { return .refused(.coordination(.full)) }
-        hold.value = value
-        coordination.set(seat.hold(token), hold)
-        coordination.news.append(.changed(seat.row))
-        return .coordinated(.seat(.proclaimed(grant(seat, token, hold))))
-    }
-
-    private mutating func configure(_ seat: SeatName, _ permits: UInt64) -> Outcome {
-        let row = coordination.seat(seat)
-        guard row != nil || hasRoom else { return .refused(.coordination(.full)) }
-        var state = row ?? SeatRow()
-        state.permits = permits
-        coordination.set(seat, state)
-        coordination.touch(seat)
-        return .coordinated(
-            .seat(.configured(permits: permits, held: state.held, isNew: row == nil)))
-    }
-
-    private mutating func clear(_ seat: SeatName) -> Outcome {
-        guard var state = coordination.seat(seat) else {
-            return .refused(.coordination(.seat(.notFound(seat))))
-        }
-        let (holders, waiters) = (Int(state.holders), Int(state.waiters))
-        if seat.kind == .semaphore {
-            for row in coordination.keys(seat.queue) {
-                coordination.sendAway(row, .notFound(seat))
-            }
-            state.permits = 0
-            state.waiters = 0
-        }
-        coordination.disarm(state.delay)
-        state.delay = 0
-        coordination.set(seat, state)
-        coordination.touch(seat)
-        for row in coordination.keys(seat.holds) {
-            if let hold: SeatHold = coordination.value(row) { giveBack(row, hold, .takenAway) }
-        }
-        return .coordinated(
-            .seat(.cleared(holders: holders, waiters: seat.kind == .semaphore ? waiters : 0)))
-    }
-
     /// Ends a hold that is given back, or taken away.
-    private mutating func giveBack(_ row: RowKey, _ hold: SeatHold, _ cause: SeatCause) {
+    mutating func giveBack(_ row: RowKey, _ hold: SeatHold, _ cause: SeatCause) {
         coordination.letGo(row, of: hold.lease)
         coordination.removeHold(row, hold, cause)
         endIfUnused(hold.lease)
@@ -155,7 +42,8 @@ extension Keyspace {
     mutating func abandonSeat(_ row: RowKey) {
         if row.kind == .seatWaiter {
             coordination.removeWaiter(row, .withdrawn)
-        } else if let hold: SeatHold = coordination.value(row), !isPlanted(.abandonKeepsHold) {
+        } else if let hold: SeatHold = coordination.value(row) {
+            if isPlanted(.abandonKeepsHold) { return }
             giveBack(row, hold, .withdrawn)
         }
     }
@@ -208,7 +96,7 @@ extension Coordination {
     /// The place of a row in its queue, from 1 on.
     func position(of row: RowKey) -> Int { countRows(from: SeatName(of: row).queue, to: row) + 1 }
 
-    fileprivate mutating func enqueue(
+    mutating func enqueue(
         _ request: SeatRequest, _ id: RequestID, at time: WallTime, _ state: SeatRow
     ) -> RowKey {
         let row = request.seat.waiter(priority: request.priority, nextNumber())
@@ -249,7 +137,7 @@ extension Coordination {
     }
 
     /// Takes somebody out of a queue who is told why.
-    fileprivate mutating func sendAway(_ row: RowKey, _ reason: SeatRefusal) {
+    mutating func sendAway(_ row: RowKey, _ reason: SeatRefusal) {
         guard let waiter: SeatWaiter = value(row) else { return }
         let cause: SeatCause =
             switch reason {
@@ -257,8 +145,9 @@ extension Coordination {
             case .leaseEnded: .leaseEnded
             default: .refused
             }
-        if !(cause == .waitOver && isPlanted(.timedOutStaysInLine)) { removeWaiter(row, cause) }
-        news.append(.settled(waiter.request, .seat(.gaveUp(reason))))
+        defer { news.append(.settled(waiter.request, .seat(.gaveUp(reason)))) }
+        if isPlanted(.timedOutStaysInLine), cause == .waitOver { return }
+        removeWaiter(row, cause)
     }
 
     /// Ends a hold, whatever becomes of its lease.
@@ -274,7 +163,8 @@ extension Coordination {
             state.isHeldAlone = false
             set(seat, state)
         }
-        if !isPlanted(.releaseForgetsQueue) { touch(seat) }
+        if isPlanted(.releaseForgetsQueue) { return }
+        touch(seat)
     }
 
     /// The lease has ended under which something was held or waited for.

@@ -76,23 +76,6 @@ public struct SeatRequest: Sendable, Equatable {
     }
 }
 
-/// What is done with things that are held.
-public enum SeatCommand: Sendable, Equatable {
-    /// Wants to hold something.
-    case acquire(SeatRequest)
-    /// Gives back what is held with this token.
-    case release(SeatName, token: UInt64)
-    /// Starts the time of the lease again under which something is held.
-    case renew(SeatName, token: UInt64)
-    /// Tells another value, by the leader with this token.
-    case proclaim(SeatName, token: UInt64, value: String)
-    /// Makes a semaphore, or changes how many permits it has. It may have fewer than are held.
-    case configure(String, permits: UInt64)
-    /// Takes a thing from all who hold it. A semaphore ends with that, and whoever waits for it is told so;
-    /// the next in the queue gets a lock or an office.
-    case clear(SeatName)
-}
-
 /// Something that somebody holds.
 public struct SeatGrant: Sendable, Equatable {
     package let seat: SeatName
@@ -188,10 +171,10 @@ struct SeatRow: Coded, Equatable {
     /// Whether somebody may be let in before whom nobody waits.
     func admits(_ kind: SeatKind, _ mode: SeatMode, permits wanted: UInt64) -> Bool {
         guard holders < Limits.seatHolders else { return false }
+        if isPlanted(.writerJoinsReaders), kind == .lock, mode == .write { return !isHeldAlone && delay == 0 }
         return switch (kind, mode) {
         case (.semaphore, _): wanted <= available
         case (.lock, .read): !isHeldAlone && (delay == 0 || delayedMode == .read)
-        case (.lock, .write) where isPlanted(.writerJoinsReaders): !isHeldAlone && delay == 0
         case (.lock, .write), (.election, _): holders == 0 && delay == 0
         }
     }

@@ -16,7 +16,7 @@ package struct FoundMembers: Action {
         try f.list("members", &members)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
         nil  // The leader says it by itself.
     }
 
@@ -49,7 +49,7 @@ package struct MemberWish: Fielded, Equatable {
 }
 
 /// Changes who belongs to the cluster: all of it, or nothing.
-package struct ChangeMembers: Action {
+package struct ChangeMembers: AuthorizedAction {
     package static let code = ActionCode(52, 2)
     package var wishes: [MemberWish] = []
     /// Whether those go who are not named.
@@ -61,9 +61,7 @@ package struct ChangeMembers: Action {
         try f.hidden(&isWhole)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.admin, .cluster)]
-    }
+    package var permission: Need { Need(.admin, .cluster) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ClusterMembers {
         var list = state.memberList

@@ -104,26 +104,6 @@ struct LoggedInbox: Coded, Equatable, Sendable {
 // MARK: - State machine
 
 extension Keyspace {
-    mutating func send(_ letter: LoggedLetter, id: RequestID) -> Outcome {
-        guard hasRoom else { return .refused(.coordination(.full)) }
-        let deliveries = letter.to.map { recipient -> LoggedDelivery in
-            guard recipient.isNode || participant(recipient.inbox) != nil else { return .unknown }
-            let until = WallTime(milliseconds: lastTime.milliseconds + letter.timeToLive)
-            let number = coordination.nextNumber()
-            let message = LoggedMessage(
-                number: number, id: id, sender: letter.sender, channel: letter.channel, body: letter.body,
-                context: letter.context, sentAt: lastTime, until: until)
-            let isKept = coordination.keep(message, in: recipient.inbox, for: letter.timeToLive)
-            return isKept ? .kept(number) : .refused
-        }
-        let isKept = deliveries.contains { if case .kept = $0 { true } else { false } }
-        if !isKept, let first = deliveries.first, let name = letter.to.first?.inbox {
-            let refusal = first == .unknown ? ParticipantRefusal.notFound(name) : .inboxFull(name)
-            return .refused(.coordination(.participant(refusal)))
-        }
-        return .coordinated(.participant(.sent(deliveries)))
-    }
-
     /// What waits in an inbox, in order, up to `limit` messages for which `isWanted` says so, of those with
     /// greater numbers than `number`.
     public func loggedMessages(
@@ -156,9 +136,7 @@ extension Keyspace {
 
 extension Coordination {
     /// Puts a message into an inbox for so many milliseconds; false if it is full.
-    fileprivate mutating func keep(
-        _ message: LoggedMessage, in name: String, for milliseconds: Int64
-    ) -> Bool {
+    mutating func keep(_ message: LoggedMessage, in name: String, for milliseconds: Int64) -> Bool {
         let row = RowKey(.loggedInbox, name)
         var inbox = value(row) ?? LoggedInbox()
         let size = message.size
@@ -187,10 +165,11 @@ extension Coordination {
     /// The time of a message is over.
     mutating func expireMessage(_ number: UInt64, in name: String, at time: WallTime) {
         _ = end([number], in: name, wasTaken: false)
-        guard isPlanted(.endsMessagesByWallClock) else { return }
-        for key in keys(RowKey(.loggedMessage, name)) {
-            guard let message: LoggedMessage = value(key), message.until <= time else { continue }
-            _ = end([message.number], in: name, wasTaken: false)
+        if isPlanted(.endsMessagesByWallClock) {
+            for key in keys(RowKey(.loggedMessage, name)) {
+                guard let message: LoggedMessage = value(key), message.until <= time else { continue }
+                _ = end([message.number], in: name, wasTaken: false)
+            }
         }
     }
 

@@ -15,22 +15,6 @@ public struct Participant: Sendable, Equatable {
     public internal(set) var registeredAt: WallTime
 }
 
-/// What is done with participants.
-public enum ParticipantCommand: Sendable, Equatable {
-    /// Makes a participant known, with this node as its home, or begins its time anew, in milliseconds. One
-    /// that is known moves only if it is to.
-    case register(name: String, home: String, moves: Bool, timeToLive: Int64)
-    /// A participant goes.
-    case remove(name: String)
-    /// A message is kept for those whom it is for.
-    case send(LoggedLetter)
-    /// These logged messages were taken out of an inbox.
-    case take(inbox: String, [UInt64])
-
-    /// No command takes more messages.
-    public static let mostTaken = Limits.inboxMessages
-}
-
 /// What became of a participant.
 public enum ParticipantOutcome: Sendable, Equatable {
     /// It is known, under this lease.
@@ -61,51 +45,6 @@ extension Limits {
 // MARK: - State machine
 
 extension Keyspace {
-    mutating func carryOut(_ command: ParticipantCommand, id: RequestID) -> Outcome {
-        switch command {
-        case .send(let letter): return send(letter, id: id)
-        case .take(let inbox, let numbers):
-            return .coordinated(.participant(.taken(coordination.take(numbers, from: inbox))))
-        case .register(let name, let home, let moves, let timeToLive):
-            return register(participant: name, home: home, moves: moves, timeToLive: timeToLive)
-        case .remove(let name):
-            guard let participant = participant(name) else {
-                return .refused(.coordination(.participant(.notFound(name))))
-            }
-            let row = RowKey(.participant, name)
-            coordination.endParticipant(row)
-            coordination.letGo(row, of: participant.lease)
-            endIfUnused(participant.lease)
-            return .coordinated(.participant(.removed(name)))
-        }
-    }
-
-    private mutating func register(
-        participant name: String, home: String, moves: Bool, timeToLive: Int64
-    ) -> Outcome {
-        let row = RowKey(.participant, name)
-        guard var participant = participant(name),
-            let lease = renewLease(participant.lease, timeToLive: timeToLive)
-        else {
-            guard hasRoom else { return .refused(.coordination(.full)) }
-            guard coordination.count(RowKey(.participant)) < Limits.participants else {
-                return .refused(.coordination(.participant(.tooMany(Limits.participants))))
-            }
-            let lease = grantLease(LeaseTerms(timeToLive: timeToLive, name: name), isPrivate: true)
-            coordination.hold(row, under: lease.id)
-            let participant = Participant(name: name, lease: lease.id, home: home, registeredAt: lastTime)
-            coordination.set(row, participant)
-            coordination.news.append(.changed(row))
-            return .coordinated(.participant(.registered(participant, lease, isNew: true)))
-        }
-        if moves, participant.home != home {
-            participant.home = home
-            coordination.set(row, participant)
-            coordination.news.append(.changed(row))
-        }
-        return .coordinated(.participant(.registered(participant, lease, isNew: false)))
-    }
-
     /// The participant with this name, nil if none has made itself known.
     public func participant(_ name: String) -> Participant? { coordination.value(RowKey(.participant, name)) }
 
@@ -142,42 +81,6 @@ extension Participant: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         writer.values(name, lease, home, registeredAt.milliseconds)
-    }
-}
-
-extension ParticipantCommand: Coded {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .register(let name, let home, let moves, let timeToLive):
-            writer.form(1, name, home, moves, timeToLive)
-        case .remove(let name): writer.form(2, name)
-        case .send(let letter): writer.form(3, letter)
-        case .take(let inbox, let numbers):
-            writer.byte(4)
-            writer.string(inbox)
-            writer.varint(UInt64(numbers.count))
-            for number in numbers { writer.varint(number) }
-        }
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        switch try reader.byte() {
-        case 1:
-            let (name, home) = (try reader.name(), try reader.string())
-            let (moves, timeToLive) = (try reader.bool(), try reader.signed())
-            guard timeToLive > 0, !home.isEmpty else { throw .malformed }
-            self = .register(name: name, home: home, moves: moves, timeToLive: timeToLive)
-        case 2: self = .remove(name: try reader.name())
-        case 3: self = .send(try LoggedLetter(reading: &reader))
-        case 4:
-            let inbox = try reader.name()
-            let count = try reader.count()
-            guard 1...Self.mostTaken ~= count else { throw .malformed }
-            var numbers: [UInt64] = []
-            for _ in 0..<count { numbers.append(try reader.varint()) }
-            self = .take(inbox: inbox, numbers)
-        default: throw .malformed
-        }
     }
 }
 

@@ -10,7 +10,7 @@ enum QueueActions {
 }
 
 /// Makes a queue, or gives it other settings.
-package struct PutQueue: Action {
+package struct PutQueue: AuthorizedAction {
     package static let code = ActionCode(5, 1), needsRoom = true
     package var queue = "", settings = QueueSettings()
     package init() {}
@@ -21,9 +21,11 @@ package struct PutQueue: Action {
         try f.check(settings.deadLetter != queue, "dead_letter", "can't be the queue itself")
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
+    package var permission: Need { Need(.write, .queues, queue) }
+
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
         // Messages that can't be delivered go into the other queue.
-        [Need(.write, .queues, queue)] + (settings.deadLetter.map { [Need(.write, .queues, $0)] } ?? [])
+        [permission] + (settings.deadLetter.map { [permission.scoped(to: $0)] } ?? [])
     }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ConfiguredQueue {
@@ -55,7 +57,7 @@ package struct ConfiguredQueue: ActionResult, Fielded {
 }
 
 /// Adds a message, and makes the queue if there is none.
-package struct Enqueue: Action {
+package struct Enqueue: AuthorizedAction {
     package static let code = ActionCode(5, 2), needsRoom = true
     package var queue = "", message = NewMessage()
     package init() {}
@@ -65,9 +67,7 @@ package struct Enqueue: Action {
         try message.fields(&f)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .queues, queue)]
-    }
+    package var permission: Need { Need(.write, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> EnqueuedMessage {
         if let refusal = state.refusal(of: message, in: queue) { throw refusal }
@@ -88,7 +88,7 @@ package struct EnqueuedMessage: ActionResult, Fielded {
 }
 
 /// Hands out messages that are ready.
-package struct ReceiveMessages: Action {
+package struct ReceiveMessages: AuthorizedAction {
     package static let code = ActionCode(5, 3)
     package var queue = "", maximum = 1, consumer = ""
     /// In milliseconds; zero: as long as the queue says.
@@ -102,9 +102,7 @@ package struct ReceiveMessages: Action {
         try f("consumer", &consumer, .name)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .queues, queue)]
-    }
+    package var permission: Need { Need(.acquire, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal)
         -> ReceivedMessages
@@ -116,6 +114,7 @@ package struct ReceiveMessages: Action {
         return ReceivedMessages { $0.items = messages }
     }
 
+    package func usesReserve(in _: Keyspace) -> Bool { true }
     package static var nothing: ReceivedMessages? { ReceivedMessages() }
     package var waitsFor: RowKey? { RowKey(.queue, queue) }
 }
@@ -130,7 +129,7 @@ package struct ReceivedMessages: ActionResult, Fielded {
 }
 
 /// A message was dealt with: it is gone.
-package struct AcknowledgeMessage: Action {
+package struct AcknowledgeMessage: AuthorizedAction {
     package static let code = ActionCode(5, 4)
     package var queue = "", receipt = Receipt()
     package init() {}
@@ -140,13 +139,12 @@ package struct AcknowledgeMessage: Action {
         try f("receipt", &receipt, .any.needed, Receipt.about)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .queues, queue)]
-    }
+    package var permission: Need { Need(.acquire, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AcknowledgedMessage {
         try state.withMessage(receipt, in: queue) { coordination, queue, message in
-            if !isPlanted(.acknowledgesNothing) { coordination.erase(receipt.message, message, from: &queue) }
+            if isPlanted(.acknowledgesNothing) { return AcknowledgedMessage { $0.id = message.id } }
+            coordination.erase(receipt.message, message, from: &queue)
             return AcknowledgedMessage { $0.id = message.id }
         }
     }
@@ -160,7 +158,7 @@ package struct AcknowledgedMessage: ActionResult, Fielded {
 }
 
 /// A message was not dealt with: it is handed out again.
-package struct ReturnMessage: Action {
+package struct ReturnMessage: AuthorizedAction {
     package static let code = ActionCode(5, 5)
     package var queue = "", receipt = Receipt(), delay: Int64 = 0
     package init() {}
@@ -171,9 +169,7 @@ package struct ReturnMessage: Action {
         try f("delay", &delay, .span(0...Limits.queueMilliseconds))
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .queues, queue)]
-    }
+    package var permission: Need { Need(.acquire, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ReturnedMessage {
         let time = state.lastTime
@@ -196,7 +192,7 @@ package struct ReturnedMessage: ActionResult, Fielded {
 }
 
 /// Starts a message's visibility again.
-package struct ExtendMessage: Action {
+package struct ExtendMessage: AuthorizedAction {
     package static let code = ActionCode(5, 6)
     package var queue = "", receipt = Receipt(), visibility: Int64 = 0
     package init() {}
@@ -208,9 +204,7 @@ package struct ExtendMessage: Action {
             "visibility", &visibility, .span(1...Limits.queueMilliseconds).needed, "for how long from now on")
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.acquire, .queues, queue)]
-    }
+    package var permission: Need { Need(.acquire, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ExtendedMessage {
         try state.withMessage(receipt, in: queue) { coordination, queue, message in
@@ -233,7 +227,7 @@ package struct ExtendedMessage: ActionResult, Fielded {
 }
 
 /// Removes all messages of a queue.
-package struct PurgeQueue: Action {
+package struct PurgeQueue: AuthorizedAction {
     package static let code = ActionCode(5, 7)
     package var queue = ""
     package init() {}
@@ -241,9 +235,7 @@ package struct PurgeQueue: Action {
         try f("queue", &queue, .name.needed)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .queues, queue)]
-    }
+    package var permission: Need { Need(.write, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> PurgedQueue {
         var queue = try state.demandQueue(queue)
@@ -262,7 +254,7 @@ package struct PurgedQueue: ActionResult, Fielded {
 }
 
 /// Removes a queue.
-package struct DeleteQueue: Action {
+package struct DeleteQueue: AuthorizedAction {
     package static let code = ActionCode(5, 8)
     package var queue = ""
     package init() {}
@@ -270,9 +262,7 @@ package struct DeleteQueue: Action {
         try f("queue", &queue, .name.needed)
     }
 
-    package func needs(in _: Keyspace, by _: Principal) -> [Need]? {
-        [Need(.write, .queues, queue)]
-    }
+    package var permission: Need { Need(.write, .queues, queue) }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> DeletedQueue {
         let count = state.coordination.delete(try state.demandQueue(queue))

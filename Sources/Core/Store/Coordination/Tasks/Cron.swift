@@ -62,6 +62,9 @@ public struct Cron: Sendable, Equatable {
         "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
     ]
 
+    /// A placeholder that never fires, for the decoder to overwrite.
+    init() { (text, sets, takesEitherDay) = ("", Field.allCases.map { _ in 0 }, false) }
+
     /// Reads five fields, or a word for them.
     public init(_ text: String) throws(Mistake) {
         var fields = text

@@ -74,13 +74,13 @@ extension Coordination {
         }
     }
 
-    fileprivate mutating func set(_ schedule: Schedule) {
+    mutating func set(_ schedule: Schedule) {
         if let old = self.schedule(schedule.name) { remove(.due(old)) }
         set(RowKey(.schedule, schedule.name), schedule)
         set(.due(schedule))
     }
 
-    fileprivate mutating func remove(_ schedule: Schedule) {
+    mutating func remove(_ schedule: Schedule) {
         remove(.due(schedule))
         remove(RowKey(.schedule, schedule.name))
     }
@@ -92,7 +92,7 @@ extension Coordination {
     }
 
     /// Starts the timer of all schedules anew, or ends it if there are none.
-    fileprivate mutating func armSchedules(at time: WallTime, least: Int64 = 1) {
+    mutating func armSchedules(at time: WallTime, least: Int64 = 1) {
         let row = RowKey(.scheduleTimer)
         if let timer = value(row, as: ScheduleTimer.self) { disarm(timer.number) }
         guard let next = nextSchedule else {
@@ -136,34 +136,6 @@ extension Coordination {
 }
 
 extension Keyspace {
-    /// Makes a schedule, or changes it. One whose times stay the same goes on as it was, so that nothing is
-    /// missed that is due just now.
-    mutating func schedule(_ name: String, _ plan: SchedulePlan) -> Outcome {
-        let known = coordination.schedule(name)
-        let isSame = known?.plan.times == plan.times
-        guard let next = isSame ? known?.next : plan.times.next(after: lastTime) else {
-            return .refused(.task(.neverFires))
-        }
-        guard hasRoom else { return .refused(.coordination(.full)) }
-        guard known != nil || coordination.count(RowKey(.schedule)) < Limits.schedules else {
-            return .refused(.task(.tooManySchedules(Limits.schedules)))
-        }
-        var schedule = known ?? Schedule(name: name, plan: plan, next: next)
-        (schedule.plan, schedule.next) = (plan, next)
-        coordination.set(schedule)
-        coordination.armSchedules(at: lastTime)
-        return .task(.scheduled(schedule, isNew: known == nil))
-    }
-
-    mutating func unschedule(_ name: String) -> Outcome {
-        guard let schedule = coordination.schedule(name) else {
-            return .refused(.task(.scheduleNotFound(name)))
-        }
-        coordination.remove(schedule)
-        coordination.armSchedules(at: lastTime)
-        return .task(.unscheduled(name))
-    }
-
     /// The timer of schedules has run out: those that are due add their tasks. Of several times that a
     /// schedule missed only the latest counts.
     mutating func fireSchedules() {
@@ -178,13 +150,14 @@ extension Keyspace {
 
     private mutating func fire(_ due: Schedule) {
         var schedule = due
-        let time = isPlanted(.scheduleCatchesUp) ? due.next : lastTime
+        var time = lastTime
+        if isPlanted(.scheduleCatchesUp) { time = due.next }
         guard let next = schedule.plan.times.next(after: time) else { return coordination.remove(due) }
         schedule.next = next
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
         // No node admits these tasks, so the state itself has to know that memory is full.
         if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
-            case .coordinated(.task(.added(let id, _, _))) = add(schedule.plan.task)
+            case .added(let id, _, _)? = try? AddTask(schedule.plan.task).carryOut(in: &self, for: .none)
         {
             schedule.last = Schedule.Added(task: id, time: lastTime)
         } else {

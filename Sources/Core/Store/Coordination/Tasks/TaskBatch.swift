@@ -31,6 +31,9 @@ public struct TaskBatch: Sendable, Equatable {
     /// large networks", 1962).
     let order: [Int]
 
+    /// An empty placeholder for the decoder to overwrite.
+    init() { (items, order) = ([], []) }
+
     /// Makes a list, unless there is a circle in it. Items name only places that there are.
     public init(_ items: [Item]) throws(Circle) {
         var blockers = items.map(\.after.count)
@@ -78,29 +81,6 @@ public struct AddedTask: Sendable, Equatable {
     public let state: TaskState
     /// Whether it was added now; else its dedupe id was known.
     public let isNew: Bool
-}
-
-extension Keyspace {
-    mutating func add(_ batch: TaskBatch) -> Outcome {
-        let new = batch.items.map(\.task).filter { knownTask(as: $0) == nil }
-        if let refusal = refusal(of: new) { return .refused(refusal) }
-        // Numbers first, so that tasks that are ready at the same time are handed out as they were listed.
-        let ids = batch.items.map { _ in TaskID(coordination.nextNumber()) }
-        var added = [AddedTask?](repeating: nil, count: ids.count)
-        for place in batch.order {
-            let item = batch.items[place]
-            if let known = knownTask(as: item.task) {
-                added[place] = AddedTask(id: known.id, state: known.state, isNew: false)
-                continue
-            }
-            var task = item.task
-            let others = item.after.compactMap { added[$0]?.id }
-            task.after = Set(task.after + others).sorted()
-            let record = coordination.addTask(task, id: ids[place], delay: delay(of: task), at: lastTime)
-            added[place] = AddedTask(id: record.id, state: record.state, isNew: true)
-        }
-        return .task(.addedMany(added.compactMap { $0 }))
-    }
 }
 
 // MARK: - Binary form

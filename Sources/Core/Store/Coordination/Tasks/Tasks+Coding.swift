@@ -45,93 +45,21 @@ extension NewTask: Coded {
     }
 }
 
-extension TaskCommand: Coded {
-    package func encode(into writer: inout ByteWriter) {
-        switch self {
-        case .add(let task): writer.form(1, task)
-        case .claim(let worker, let kinds, let maximum): writer.form(2, worker, kinds, maximum)
-        case .heartbeat(let id, let token): Self.encode(3, id, token, into: &writer)
-        case .progress(let id, let token, let note):
-            Self.encode(4, id, token, into: &writer)
-            writer.sized(note)
-        case .complete(let id, let token, let result):
-            Self.encode(5, id, token, into: &writer)
-            writer.sized(result)
-        case .fail(let id, let token, let reason, let isFinal):
-            Self.encode(6, id, token, into: &writer)
-            writer.sized(reason)
-            writer.bool(isFinal)
-        case .release(let id, let token): Self.encode(7, id, token, into: &writer)
-        case .cancel(let id): writer.form(8, id)
-        case .register(let worker, let timeToLive, let capacity, let labels):
-            writer.form(9, worker, timeToLive, capacity, labels)
-        case .remove(let worker): writer.form(10, worker)
-        case .addMany(let batch): writer.form(20, batch)
-        case .schedule(let name, let plan): writer.form(21, name, plan)
-        case .unschedule(let name): writer.form(22, name)
-        }
-    }
-
-    private static func encode(_ code: UInt8, _ id: TaskID, _ token: UInt64, into writer: inout ByteWriter) {
-        writer.byte(code)
-        id.encode(into: &writer)
-        writer.varint(token)
-    }
-
-    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let code = try reader.byte()
-        switch code {
-        case 1: self = .add(try NewTask(reading: &reader))
-        case 2:
-            let worker = try reader.name()
-            let kinds = try reader.names(Limits.taskKinds)
-            let maximum = try reader.count()
-            guard 1...Limits.taskClaims ~= maximum else { throw .malformed }
-            self = .claim(worker: worker, kinds: kinds, maximum: maximum)
-        case 3...7:
-            let id = try TaskID(reading: &reader)
-            let token = try reader.varint()
-            switch code {
-            case 3: self = .heartbeat(id, token: token)
-            case 4:
-                self = .progress(id, token: token, try reader.bytes(upTo: Limits.taskNoteBytes))
-            case 5:
-                let result = try reader.bytes(upTo: Limits.taskResultBytes)
-                self = .complete(id, token: token, result: result)
-            case 6:
-                let reason = try reader.bytes(upTo: Limits.taskNoteBytes)
-                self = .fail(id, token: token, reason: reason, isFinal: try reader.bool())
-            default: self = .release(id, token: token)
-            }
-        case 8: self = .cancel(try TaskID(reading: &reader))
-        case 9:
-            let worker = try reader.name()
-            let timeToLive = try reader.milliseconds(from: 1)
-            let capacity = try reader.count()
-            guard 1...Limits.workerCapacity ~= capacity else { throw .malformed }
-            self = .register(
-                worker: worker, timeToLive: timeToLive, capacity: capacity,
-                labels: try reader.names(Limits.taskLabels))
-        case 10: self = .remove(worker: try reader.name())
-        case 20: self = .addMany(try TaskBatch(reading: &reader))
-        case 21: self = .schedule(try reader.name(), try SchedulePlan(reading: &reader))
-        case 22: self = .unschedule(try reader.name())
-        default: throw .malformed
-        }
+extension Fields {
+    /// A field of at most `maxCount` names in strictly ascending order.
+    mutating func sortedNames(_ field: String, _ names: inout [String], maxCount: Int) throws(Failure) {
+        try hidden(&names)
+        let isAscending = zip(names, names.dropFirst()).allSatisfy { $0 < $1 }
+        let isValid = names.count <= maxCount && isAscending && names.allSatisfy(Limits.isName)
+        try check(isValid, field, "has too many names, or names that are invalid or out of order")
     }
 }
 
 extension ByteReader {
     /// Names in their order, each once.
     fileprivate mutating func names(_ most: Int) throws(ByteReaderError) -> [String] {
-        let count = try count()
-        guard count <= most else { throw .malformed }
         var names: [String] = []
-        for _ in 0..<count {
-            let name = try name()
-            if let last = names.last, last >= name { throw .malformed }
-            names.append(name)
-        }
+        try sortedNames("labels", &names, maxCount: most)
         return names
     }
 
@@ -146,12 +74,6 @@ extension ByteReader {
             ids.append(id)
         }
         return ids
-    }
-
-    fileprivate mutating func bytes(upTo most: Int) throws(ByteReaderError) -> [UInt8] {
-        let bytes = try sized()
-        guard bytes.count <= most else { throw .malformed }
-        return [UInt8](bytes)
     }
 
     mutating func number32() throws(ByteReaderError) -> UInt32 {

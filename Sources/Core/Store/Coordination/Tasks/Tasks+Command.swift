@@ -1,45 +1,8 @@
 import Primitives
 
-// What commands do to tasks and workers.
+// The admission of new tasks, and reads of tasks and workers.
 
 extension Keyspace {
-    mutating func carryOut(_ command: TaskCommand, id: RequestID) -> Outcome {
-        let time = lastTime
-        switch command {
-        case .add(let task): return add(task)
-        case .claim(let worker, let kinds, let maximum):
-            return .task(
-                .claimed(
-                    coordination.claimTasks(for: worker, kinds: kinds, maximum: maximum, id: id, at: time)))
-        case .heartbeat(let id, let token): return prolong(id, token, note: nil)
-        case .progress(let id, let token, let note): return prolong(id, token, note: note)
-        case .complete(let id, let token, let result): return complete(id, token, result)
-        case .fail(let id, let token, let reason, let isFinal):
-            return fail(id, token, reason, isFinal: isFinal)
-        case .release(let id, let token):
-            return withClaim(id, token) { coordination, task in
-                coordination.undoClaim(of: &task, .released)
-                return .released(id)
-            }
-        case .cancel(let id): return cancelTask(id)
-        case .register(let worker, let timeToLive, let capacity, let labels):
-            return register(worker, timeToLive: timeToLive, capacity: capacity, labels: labels)
-        case .remove(let name): return removeWorker(name)
-        case .addMany(let batch): return add(batch)
-        case .schedule(let name, let plan): return schedule(name, plan)
-        case .unschedule(let name): return unschedule(name)
-        }
-    }
-
-    // MARK: - Tasks
-
-    mutating func add(_ new: NewTask) -> Outcome {
-        if let task = knownTask(as: new) { return .task(.added(task.id, task.state, isNew: false)) }
-        if let refusal = refusal(of: [new]) { return .refused(refusal) }
-        let task = coordination.addTask(new, delay: delay(of: new), at: lastTime)
-        return .task(.added(task.id, task.state, isNew: true))
-    }
-
     /// The task that was added before with the same dedupe id, as long as it is kept. Permissions go by
     /// kind, so with authentication a task of another kind does not count.
     func knownTask(as new: NewTask) -> TaskRecord? {
@@ -79,109 +42,7 @@ extension Keyspace {
         return nil
     }
 
-    private mutating func prolong(_ id: TaskID, _ token: UInt64, note: [UInt8]?) -> Outcome {
-        let time = lastTime
-        return withClaim(id, token) { coordination, task in
-            if let note { coordination.set(.progress, of: &task, note) }
-            return .kept(id, deadline: coordination.prolong(&task, at: time) ?? time)
-        }
-    }
-
-    private mutating func complete(_ id: TaskID, _ token: UInt64, _ result: [UInt8]) -> Outcome {
-        let time = lastTime
-        return withClaim(id, token, orAfter: .completed, .completed(id)) { coordination, task in
-            coordination.set(.result, of: &task, result)
-            coordination.set(.reason, of: &task, [])
-            coordination.finish(&task, .completed, .completed, at: time)
-            if isPlanted(.completedTaskReturns) {
-                _ = coordination.arm(.task(.claim(id.number)), milliseconds: task.timeout)
-            }
-            return .completed(id)
-        }
-    }
-
-    private mutating func fail(
-        _ id: TaskID, _ token: UInt64, _ reason: [UInt8], isFinal: Bool
-    ) -> Outcome {
-        let time = lastTime
-        let known = TaskOutcome.failed(id, retryAfter: nil)
-        return withClaim(id, token, orAfter: .failed(.reported), known) { coordination, task in
-            coordination.set(.reason, of: &task, reason)
-            return .failed(id, retryAfter: coordination.fail(&task, isFinal: isFinal, at: time))
-        }
-    }
-
-    private mutating func cancelTask(_ id: TaskID) -> Outcome {
-        guard var task = coordination.task(id) else { return .refused(.task(.notFound(id))) }
-        switch task.state {
-        case .cancelled: break
-        case .completed, .failed: return .refused(.task(.finished(id, task.state)))
-        case .absent, .waiting, .ready, .claimed:
-            coordination.finish(&task, .cancelled, .cancelled, at: lastTime)
-        }
-        return .task(.cancelled(id))
-    }
-
-    /// Does something to a task for the holder of its present claim, and for nobody else. Who has not heard
-    /// the answer says it again: what was done `after` which the task stands as it does is not done twice.
-    private mutating func withClaim(
-        _ id: TaskID, _ token: UInt64, orAfter end: TaskRecord.Standing? = nil, _ known: TaskOutcome? = nil,
-        _ body: (inout Coordination, inout TaskRecord) -> TaskOutcome
-    ) -> Outcome {
-        guard var task = coordination.task(id) else { return .refused(.task(.notFound(id))) }
-        if let known, task.standing == end, task.lastToken == token { return .task(known) }
-        guard case .claimed(let claim) = task.standing,
-            claim.token == token || (isPlanted(.oldClaimCounts) && claim.token > token)
-        else {
-            return .refused(.task(.notHolder(id, token: token)))
-        }
-        return .task(body(&coordination, &task))
-    }
-
     mutating func fire(_ timer: TaskTimer) { coordination.fire(timer, at: lastTime) }
-
-    // MARK: - Workers
-
-    private mutating func register(
-        _ name: String, timeToLive: Int64, capacity: Int, labels: [String]
-    ) -> Outcome {
-        let row = RowKey(.worker, name)
-        guard var worker = coordination.worker(name),
-            renewLease(worker.lease, timeToLive: timeToLive) != nil
-        else {
-            guard hasRoom else { return .refused(.coordination(.full)) }
-            guard coordination.count(RowKey(.worker)) < Limits.workers else {
-                return .refused(.task(.tooManyWorkers(Limits.workers)))
-            }
-            let lease = grantLease(LeaseTerms(timeToLive: timeToLive, name: name), isPrivate: true)
-            coordination.hold(row, under: lease.id)
-            let worker = Worker(
-                name: name, lease: lease.id, capacity: capacity, labels: labels, registeredAt: lastTime)
-            coordination.set(row, worker)
-            coordination.news.append(.changed(row))
-            return .task(.registered(worker, isNew: true))
-        }
-        if (worker.capacity, worker.labels) != (capacity, labels) {
-            (worker.capacity, worker.labels) = (capacity, labels)
-            coordination.set(row, worker)
-            coordination.news.append(.changed(row))
-        }
-        return .task(.registered(worker, isNew: false))
-    }
-
-    private mutating func removeWorker(_ name: String) -> Outcome {
-        guard let worker = coordination.worker(name) else {
-            return .refused(.task(.workerNotFound(name)))
-        }
-        let count = coordination.endWorker(name, at: lastTime)
-        coordination.letGo(RowKey(.worker, name), of: worker.lease)
-        endIfUnused(worker.lease)
-        return .task(.removed(name, claims: count))
-    }
-}
-
-extension Outcome {
-    static func task(_ outcome: TaskOutcome) -> Outcome { .coordinated(.task(outcome)) }
 }
 
 extension Refusal {

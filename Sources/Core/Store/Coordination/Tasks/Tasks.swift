@@ -169,36 +169,6 @@ public struct Worker: Sendable, Equatable {
     public let registeredAt: WallTime
 }
 
-/// What is done with tasks and workers.
-public enum TaskCommand: Sendable, Equatable {
-    /// Adds a task.
-    case add(NewTask)
-    /// Hands out at most so many tasks of these kinds, or of any kind if there are none.
-    case claim(worker: String, kinds: [String], maximum: Int)
-    /// The holder is alive: its time begins anew.
-    case heartbeat(TaskID, token: UInt64)
-    /// The same, and how far it has come.
-    case progress(TaskID, token: UInt64, [UInt8])
-    /// The task is done, with this result.
-    case complete(TaskID, token: UInt64, result: [UInt8])
-    /// The task could not be done, for this reason; it is not tried again if that is final.
-    case fail(TaskID, token: UInt64, reason: [UInt8], isFinal: Bool)
-    /// The holder does not want it: the attempt does not count.
-    case release(TaskID, token: UInt64)
-    /// The task is called off.
-    case cancel(TaskID)
-    /// Makes a worker known, or begins its time anew, with other settings; milliseconds.
-    case register(worker: String, timeToLive: Int64, capacity: Int, labels: [String])
-    /// A worker goes.
-    case remove(worker: String)
-    /// Adds tasks that may come after each other.
-    case addMany(TaskBatch)
-    /// Makes or changes the schedule with this name.
-    case schedule(String, SchedulePlan)
-    /// A schedule goes; what it added stays.
-    case unschedule(String)
-}
-
 /// What became of a task or a worker.
 public enum TaskOutcome: Sendable, Equatable {
     /// The task is known under this id; it is not new if its dedupe id was known.

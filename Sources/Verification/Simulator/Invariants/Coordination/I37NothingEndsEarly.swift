@@ -62,27 +62,12 @@ final class NothingEndsEarly: LastingInvariant {
         _ ghost: CoordinationGhost, _ outcome: Outcome, _ request: RequestID, _ now: Moment
     ) throws(Violation) {
         switch (ghost.command.operation, outcome) {
-        case (.coordinate(.lease(.grant(let terms))), .coordinated(.lease(.granted(let lease)))):
-            leases[lease.id] = Lasting(since: now.made, milliseconds: terms.timeToLive)
-        case (.coordinate(.lease(.renew(let id, let timeToLive))), .coordinated(.lease(.renewed))):
-            leases[id]?.since = now.made
-            if let timeToLive { leases[id]?.milliseconds = timeToLive }
         case (.leasedPut(_, _, _, _, .own(let milliseconds)), .put(let put)):
             if let id = put.lease { leases[id] = Lasting(since: now.made, milliseconds: milliseconds) }
-        case (
-            .coordinate(.task(.register(_, let timeToLive, _, _))),
-            .coordinated(.task(.registered(let worker, _)))
-        ):
-            leases[worker.lease] = Lasting(since: now.made, milliseconds: timeToLive)
-        case (
-            .coordinate(.participant(.register(_, _, _, let timeToLive))),
-            .coordinated(.participant(.registered(let participant, _, _)))
-        ):
-            leases[participant.lease] = Lasting(since: now.made, milliseconds: timeToLive)
-        case (.coordinate(.seat(let command)), .coordinated(.seat(let outcome))):
-            try look(command, outcome, request, now)
         case (.coordinate(.act(let action)), .coordinated(.done(let result))):
             try look(action.value, result.value, request, ghost, now)
+        case (.coordinate(.act(let action)), .coordinated(let outcome)):
+            try look(action.value, outcome, request, now)
         case (.coordinate(.abandon(let other)), .coordinated(.abandoned(true))):
             waits[other] = nil
             parties[other] = nil
@@ -92,15 +77,26 @@ final class NothingEndsEarly: LastingInvariant {
     }
 
     private func look(
-        _ command: SeatCommand, _ outcome: SeatOutcome, _ request: RequestID, _ now: Moment
+        _ action: any Action, _ outcome: CoordinationOutcome, _ request: RequestID, _ now: Moment
     ) throws(Violation) {
-        switch (command, outcome) {
-        case (.acquire(let asked), .granted(let grant)): try note(grant, timeToLive: asked.timeToLive, now)
-        case (.acquire(let asked), .waiting):
+        switch (action, outcome) {
+        case (let grant as GrantLease, .lease(.granted(let lease))):
+            leases[lease.id] = Lasting(since: now.made, milliseconds: grant.terms.timeToLive)
+        case (let renew as RenewLease, .lease(.renewed)):
+            leases[renew.id]?.since = now.made
+            if let timeToLive = renew.timeToLive { leases[renew.id]?.milliseconds = timeToLive }
+        case (let register as RegisterWorker, .task(.registered(let worker, _))):
+            leases[worker.lease] = Lasting(since: now.made, milliseconds: register.timeToLive)
+        case (let register as RegisterParticipant, .participant(.registered(let participant, _, _))):
+            leases[participant.lease] = Lasting(since: now.made, milliseconds: register.timeToLive)
+        case (let acquire as AcquireLock, .seat(.granted(let grant))):
+            try note(grant, timeToLive: acquire.request.timeToLive, now)
+        case (let acquire as AcquireLock, .seat(.waiting)):
             waits[request] = Wait(
-                wait: Lasting(since: now.made, milliseconds: asked.wait), timeToLive: asked.timeToLive)
-        case (.renew, .renewed(let grant)): leases[grant.lease.id]?.since = now.made
-        case (.clear(let seat), _): closed[seat] = nil
+                wait: Lasting(since: now.made, milliseconds: acquire.request.wait),
+                timeToLive: acquire.request.timeToLive)
+        case (is RenewLock, .seat(.renewed(let grant))): leases[grant.lease.id]?.since = now.made
+        case (let broken as BreakLock, _): closed[broken.seat] = nil
         default: break
         }
     }

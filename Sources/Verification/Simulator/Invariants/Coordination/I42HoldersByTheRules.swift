@@ -36,25 +36,7 @@ final class HoldersByTheRules: CoordinationInvariant {
             model.remove("member \(member.worker)")
         }
         switch (ghost.command.operation, outcome) {
-        case (.coordinate(.lease(let command)), _): try follow(command, outcome, index)
-        case (.coordinate(.seat(let command)), _):
-            try follow(command, applied.request, outcome, index)
-        case (.coordinate(.task(.register(let name, _, _, _))), .coordinated(.task(let outcome))?):
-            if case .registered(let worker, isNew: true) = outcome {
-                model.register("worker \(name)", under: worker.lease)
-            }
-        case (.coordinate(.task(.remove(let name))), _): model.remove("worker \(name)")
-        case (.coordinate(.participant(.register(let name, _, _, _))), .coordinated(let outcome)?):
-            if case .participant(.registered(let participant, _, isNew: true)) = outcome {
-                model.register("participant \(name)", under: participant.lease)
-            }
-        case (.coordinate(.participant(.remove(let name))), _): model.remove("participant \(name)")
-        case (.coordinate(.act(let action)), .coordinated(.done(let result))?):
-            if let join = action.value as? JoinGroup,
-                case .joined(_, let lease, isNew: true)? = result.value as? GroupOutcome
-            {
-                model.register("member \(join.worker)", under: lease.id)
-            }
+        case (.coordinate(.act(let action)), _): try follow(action.value, applied.request, outcome, index)
         case (.coordinate(.timers(.fire(let leader, let numbers))), _) where leader == term:
             model.fire(numbers)
         case (.coordinate(.abandon(let request)), _): model.abandon(request)
@@ -78,35 +60,63 @@ final class HoldersByTheRules: CoordinationInvariant {
         }
     }
 
-    private func follow(_ command: LeaseCommand, _ outcome: Outcome?, _ index: LogIndex) throws(Violation) {
-        switch (command, outcome) {
-        case (.grant(let terms), .coordinated(.lease(.granted(let lease)))?):
-            try demand(model.leases[lease.id] == nil, "entry \(index) grants \(lease.id) twice")
-            model.leases[lease.id] = HoldingModel.Lease(
-                isPrivate: false, deletes: terms.end == .delete, lockDelay: terms.lockDelay)
-        case (.grant(let terms), _):
-            try demand(
-                terms.id.map { model.leases[$0] != nil } ?? false, "entry \(index) does not grant \(terms)")
-        case (.renew(let id, _), let outcome?):
-            let isRenewed = if case .coordinated = outcome { true } else { false }
-            try demand(
-                isRenewed == (model.leases[id] != nil),
-                "entry \(index) \(isRenewed ? "renews" : "does not renew") lease \(id)")
-        case (.revoke(let id), let outcome?):
-            let isRevoked = if case .coordinated = outcome { true } else { false }
-            try demand(
-                isRevoked == (model.leases[id] != nil),
-                "entry \(index) \(isRevoked ? "revokes" : "does not revoke") lease \(id)")
-            model.end(lease: id, hasExpired: false)
-        case (_, nil): break
+    private func follow(
+        _ action: any Action, _ request: RequestID, _ outcome: Outcome?, _ index: LogIndex
+    ) throws(Violation) {
+        switch (action, outcome) {
+        case (let action as any LeaseAction, _): try follow(lease: action, outcome, index)
+        case (let action as any LockAction, _): try follow(lock: action, request, outcome, index)
+        case (let register as RegisterWorker, .coordinated(.task(.registered(let worker, isNew: true)))?):
+            model.register("worker \(register.name)", under: worker.lease)
+        case (let remove as RemoveWorker, _): model.remove("worker \(remove.name)")
+        case (let register as RegisterParticipant, .coordinated(.participant(let outcome))?):
+            if case .registered(let participant, _, isNew: true) = outcome {
+                model.register("participant \(register.name)", under: participant.lease)
+            }
+        case (let remove as RemoveParticipant, _): model.remove("participant \(remove.name)")
+        case (let join as JoinGroup, _):
+            if case .joined(_, let lease, isNew: true)? = outcome?.given(GroupOutcome.self) {
+                model.register("member \(join.worker)", under: lease.id)
+            }
+        default: break
         }
     }
 
     private func follow(
-        _ command: SeatCommand, _ request: RequestID, _ outcome: Outcome?, _ index: LogIndex
+        lease action: any LeaseAction, _ outcome: Outcome?, _ index: LogIndex
     ) throws(Violation) {
-        switch command {
-        case .acquire(let asked):
+        let isApplied = outcome?.isCoordination ?? false
+        switch (action, outcome) {
+        case (let grant as GrantLease, .coordinated(.lease(.granted(let lease)))?):
+            try demand(model.leases[lease.id] == nil, "entry \(index) grants \(lease.id) twice")
+            model.leases[lease.id] = HoldingModel.Lease(
+                isPrivate: false, deletes: grant.terms.end == .delete, lockDelay: grant.terms.lockDelay)
+        case (let grant as GrantLease, _):
+            let terms = grant.terms
+            try demand(
+                terms.id.map { model.leases[$0] != nil } ?? false, "entry \(index) does not grant \(terms)")
+        case (let renew as RenewLease, .some):
+            let (id, isRenewed) = (renew.id, isApplied)
+            try demand(
+                isRenewed == (model.leases[id] != nil),
+                "entry \(index) \(isRenewed ? "renews" : "does not renew") lease \(id)")
+        case (let revoke as RevokeLease, .some):
+            let (id, isRevoked) = (revoke.id, isApplied)
+            try demand(
+                isRevoked == (model.leases[id] != nil),
+                "entry \(index) \(isRevoked ? "revokes" : "does not revoke") lease \(id)")
+            model.end(lease: id, hasExpired: false)
+        default: break
+        }
+    }
+
+    private func follow(
+        lock action: any LockAction, _ request: RequestID, _ outcome: Outcome?, _ index: LogIndex
+    ) throws(Violation) {
+        let seat = action.seat
+        switch action {
+        case let acquire as AcquireLock:
+            let asked = acquire.request
             let verdict = model.acquire(asked, request)
             let told: HoldingModel.Verdict =
                 switch outcome {
@@ -116,20 +126,20 @@ final class HoldersByTheRules: CoordinationInvariant {
                 }
             try demand(
                 told == verdict, "entry \(index), \(asked), ends with \(told), by the rules with \(verdict)")
-        case .release(let seat, let token):
+        case let release as ReleaseLock:
+            let token = release.token
             let isReleased = model.release(seat, token: token)
             guard case .coordinated(.seat(.released(let told)))? = outcome else {
                 return try demand(!isReleased, "entry \(index) does not release \(seat) of \(token)")
             }
             try demand(told == isReleased, "entry \(index) tells of \(seat) of \(token): \(told)")
-        case .renew(let seat, let token):
-            let isHeld = model.seats[seat]?.holders.contains { $0.token == token } ?? false
+        case let renew as RenewLock:
+            let isHeld = model.seats[seat]?.holders.contains { $0.token == renew.token } ?? false
             let isRenewed = if case .coordinated? = outcome { true } else { false }
-            try demand(isHeld == isRenewed, "entry \(index), \(command): \(outcome.map { "\($0)" } ?? "")")
-        case .configure(let name, let permits):
-            model.seats[SeatName(.semaphore, name), default: HoldingModel.Seat()].permits = permits
-        case .clear(let seat): model.clear(seat)
-        case .proclaim: break
+            try demand(isHeld == isRenewed, "entry \(index), \(action): \(outcome.map { "\($0)" } ?? "")")
+        case let put as PutSemaphore: model.seats[seat, default: HoldingModel.Seat()].permits = put.permits
+        case is BreakLock: model.clear(seat)
+        default: break
         }
     }
 

@@ -26,9 +26,9 @@ final class TasksByTheRules: CoordinationInvariant {
         defer { leases = living }
         if let outcome = applied.ownOutcome {
             switch ghost.command.operation {
-            case .coordinate(.task(let command)):
+            case .coordinate(.act(let action)):
                 guard let work = ghost.work else { break }
-                try follow(command, applied.request, outcome, work.time, index)
+                try follow(action.value, applied.request, outcome, work.time, index)
             case .coordinate(.timers(.fire(let leader, let numbers))) where leader == term:
                 model.fire(numbers)
                 model.end(leases: leases.subtracting(living))
@@ -62,35 +62,33 @@ final class TasksByTheRules: CoordinationInvariant {
     // MARK: The entry, by the rules
 
     private func follow(
-        _ command: TaskCommand, _ request: RequestID, _ outcome: Outcome, _ time: WallTime, _ index: LogIndex
+        _ action: any Action, _ request: RequestID, _ outcome: Outcome, _ time: WallTime, _ index: LogIndex
     ) throws(Violation) {
         let expected: Outcome
-        switch command {
-        case .add(let new):
+        switch action {
+        case let add as AddTask:
             var id = TaskID(0)
             if case .coordinated(.task(.added(let told, _, isNew: true))) = outcome {
                 id = told
                 try note(told.number, index)
             }
-            expected = model.add(new, as: id, at: time)
-        case .claim(let worker, let kinds, let maximum):
-            let places = model.claimable(by: worker, kinds: kinds, maximum: maximum)
-            return try claim(places, by: worker, request, outcome, time, index)
-        case .register(let name, _, let capacity, let labels):
-            return try register(name, capacity, labels, outcome, index)
-        case .heartbeat(let id, let token), .progress(let id, let token, _),
-            .complete(let id, let token, _), .fail(let id, let token, _, _), .release(let id, let token):
-            expected = model.use(command, id, token, at: time)
-        case .cancel(let id): expected = model.cancel(id)
-        case .remove(let name): expected = model.remove(worker: name)
-        case .unschedule(let name):
-            lastOf[name] = nil
+            expected = model.add(add.task, as: id, at: time)
+        case let action as ClaimTasks:
+            let places = model.claimable(by: action.worker, kinds: action.kinds, maximum: action.maximum)
+            return try claim(places, by: action.worker, request, outcome, time, index)
+        case let action as RegisterWorker:
+            return try register(action.name, action.capacity, action.labels, outcome, index)
+        case let action as any ClaimedTaskAction: expected = model.use(action, at: time)
+        case let cancel as CancelTask: expected = model.cancel(cancel.id)
+        case let remove as RemoveWorker: expected = model.remove(worker: remove.name)
+        case let delete as DeleteSchedule:
+            lastOf[delete.name] = nil
             return
         // A schedule does nothing before its time; simulated clients send no lists.
-        case .schedule, .addMany: return
+        default: return
         }
         try demand(
-            outcome == expected, "entry \(index), \(command), ends with \(outcome); by the rules \(expected)")
+            outcome == expected, "entry \(index), \(action), ends with \(outcome); by the rules \(expected)")
     }
 
     private func claim(

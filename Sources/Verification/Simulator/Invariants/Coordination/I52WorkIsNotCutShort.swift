@@ -41,13 +41,15 @@ final class WorkIsNotCutShort: LastingInvariant {
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, _ now: Moment
     ) throws(Violation) {
         switch (ghost.command.operation, applied.ownOutcome) {
-        case (.coordinate(.task(let command)), .coordinated(.task(let outcome))?):
-            try look(command, outcome, ghost.work, now)
-        case (.coordinate(.participant(.send(let letter))), .coordinated(.participant(.sent(let sent)))?):
+        case (.coordinate(.act(let action)), .coordinated(.task(let outcome))?):
+            try look(action.value, outcome, ghost.work, now)
+        case (.coordinate(.act(let action)), .coordinated(.participant(.sent(let sent)))?):
+            guard let send = action.value as? SendLoggedMessage else { break }
             for case .kept(let number) in sent {
-                messages[number] = Lasting(since: now.made, milliseconds: letter.timeToLive)
+                messages[number] = Lasting(since: now.made, milliseconds: send.letter.timeToLive)
             }
-        case (.coordinate(.job(let command)), .coordinated(.job(let outcome))?): look(command, outcome, now)
+        case (.coordinate(.act(let action)), .coordinated(.job(let outcome))?):
+            look(action.value, job: outcome, now)
         case (.coordinate(.act(let action)), .coordinated(.done(let result))?):
             look(action.value, result.value, now)
         default: break
@@ -64,14 +66,14 @@ final class WorkIsNotCutShort: LastingInvariant {
     }
 
     private func look(
-        _ command: TaskCommand, _ outcome: TaskOutcome, _ work: WorkGhost?, _ now: Moment
+        _ action: any Action, _ outcome: TaskOutcome, _ work: WorkGhost?, _ now: Moment
     ) throws(Violation) {
-        switch (command, outcome) {
-        case (.add(let new), .added(let id, _, isNew: true)):
-            guard case .after(let delay) = new.start, delay > 0 else { return }
+        switch (action, outcome) {
+        case (let add as AddTask, .added(let id, _, isNew: true)):
+            guard case .after(let delay) = add.task.start, delay > 0 else { return }
             delays[id] = Lasting(since: now.made, milliseconds: delay)
-        case (.claim(let worker, _, _), .claimed(let tasks)):
-            let lease = work?.workers.first { $0.name == worker }?.lease
+        case (let claim as ClaimTasks, .claimed(let tasks)):
+            let lease = work?.workers.first { $0.name == claim.worker }?.lease
             for task in tasks {
                 // Who was down while a delay ran goes by the clock.
                 let due = work?.tasks.first { $0.id == task.id }?.due
@@ -81,19 +83,18 @@ final class WorkIsNotCutShort: LastingInvariant {
                 let time = Lasting(since: now.made, milliseconds: task.timeout)
                 claims[task.token] = Claim(time: time, lease: lease)
             }
-        case (.heartbeat(_, let token), .kept), (.progress(_, let token, _), .kept):
-            claims[token]?.time.since = now.made
-        case (.fail, .failed(let id, let retryAfter?)):
+        case (let action as any ClaimedTaskAction, .kept): claims[action.token]?.time.since = now.made
+        case (is FailTask, .failed(let id, let retryAfter?)):
             delays[id] = Lasting(since: now.made, milliseconds: retryAfter)
         default: break
         }
     }
 
-    private func look(_ command: JobCommand, _ outcome: JobOutcome, _ now: Moment) {
-        switch (command, outcome) {
+    private func look(_ action: any Action, job outcome: JobOutcome, _ now: Moment) {
+        switch (action, outcome) {
         case (_, .claimed(let part?)):
             parts[part.token] = Lasting(since: now.made, milliseconds: part.timeout)
-        case (.heartbeat(_, _, let token), .kept): parts[token]?.since = now.made
+        case (let heartbeat as HeartbeatPart, .kept): parts[heartbeat.token]?.since = now.made
         default: break
         }
     }

@@ -34,8 +34,7 @@ final class MessagesInOneOrder: CoordinationInvariant {
     ) throws(Violation) {
         if let outcome = applied.ownOutcome {
             switch ghost.command.operation {
-            case .coordinate(.participant(let command)):
-                try follow(command, outcome, applied.request, index)
+            case .coordinate(.act(let action)): try follow(action.value, outcome, applied.request, index)
             case .coordinate(.timers(.fire(let leader, let numbers))) where leader == term:
                 for name in inboxes.keys { inboxes[name]?.removeAll { numbers.contains($0.timer) } }
             default: break
@@ -49,10 +48,11 @@ final class MessagesInOneOrder: CoordinationInvariant {
     }
 
     private func follow(
-        _ command: ParticipantCommand, _ outcome: Outcome, _ request: RequestID, _ index: LogIndex
+        _ action: any Action, _ outcome: Outcome, _ request: RequestID, _ index: LogIndex
     ) throws(Violation) {
-        switch command {
-        case .register(let name, _, _, _):
+        switch action {
+        case let register as RegisterParticipant:
+            let name = register.name
             guard case .coordinated(.participant(.registered(let participant, _, let isNew))) = outcome else {
                 throw violation("entry \(index) does not register \(name): \(outcome)")
             }
@@ -60,7 +60,8 @@ final class MessagesInOneOrder: CoordinationInvariant {
                 isNew == (participants[name] == nil),
                 "entry \(index) registers \(name) as \(isNew ? "new" : "known")")
             participants[name] = participant.lease
-        case .remove(let name):
+        case let remove as RemoveParticipant:
+            let name = remove.name
             let isKnown = participants.removeValue(forKey: name) != nil
             try demand(
                 outcome
@@ -68,14 +69,16 @@ final class MessagesInOneOrder: CoordinationInvariant {
                         ? .coordinated(.participant(.removed(name)))
                         : .refused(.coordination(.participant(.notFound(name))))),
                 "entry \(index) removes \(name), \(isKnown ? "known" : "not known"): \(outcome)")
-        case .send(let letter): try send(letter, outcome, request, index)
-        case .take(let name, let numbers):
+        case let action as SendLoggedMessage: try send(action.letter, outcome, request, index)
+        case let acknowledge as AcknowledgeInbox:
+            let (name, numbers) = (acknowledge.inbox, acknowledge.numbers)
             let before = inboxes[name]?.count ?? 0
             inboxes[name]?.removeAll { numbers.contains($0.number) }
             let count = before - (inboxes[name]?.count ?? 0)
             try demand(
                 outcome == .coordinated(.participant(.taken(count))),
                 "entry \(index) takes \(numbers) out of \(name): \(outcome); by the rules \(count)")
+        default: break
         }
     }
 

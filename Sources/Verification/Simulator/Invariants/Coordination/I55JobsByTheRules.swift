@@ -37,19 +37,20 @@ final class JobsByTheRules: CoordinationInvariant {
         where cause == .timedOut || cause == .withdrawn {
             endSeat(of: id, part, token, hasFailed: cause == .timedOut)
         }
-        if case .coordinate(.job(let command)) = ghost.command.operation, let outcome = applied.ownOutcome {
-            switch (command, outcome) {
-            case (.begin(let new), .coordinated(.job(.begun(let id, let parts)))):
+        if let action = ghost.command.operation.action as? any JobAction, let outcome = applied.ownOutcome {
+            switch (action, outcome) {
+            case (let begin as BeginJob, .coordinated(.job(.begun(let id, let parts)))):
+                let new = begin.job
                 try note(id.number, index)
                 try demand(Int(parts) == new.parts.count, "entry \(index) begins \(id) with \(parts) parts")
                 jobs[id] = Job(new: new, parts: Array(repeating: Part(), count: new.parts.count))
-            case (.claim(let id, let worker), .coordinated(.job(.claimed(let part)))):
-                try claim(part, of: id, by: worker, index)
+            case (let action as ClaimPart, .coordinated(.job(.claimed(let part)))):
+                try claim(part, of: action.id, by: action.worker, index)
             default:
-                let expected = follow(command)
+                let expected = follow(action)
                 try demand(
                     outcome.isAsExpected(expected),
-                    "entry \(index), \(command), ends with \(outcome); by the rules "
+                    "entry \(index), \(action), ends with \(outcome); by the rules "
                         + (expected.map { "\($0)" } ?? "it is carried out"))
             }
         }
@@ -80,39 +81,37 @@ final class JobsByTheRules: CoordinationInvariant {
     }
 
     /// Carries out what is said of a job or a claim. Answers how it is refused; nil if it is not.
-    private func follow(_ command: JobCommand) -> JobRefusal? {
-        let (id, number, token): (JobID, UInt32, UInt64)
-        switch command {
-        case .begin: return nil
-        case .claim(let id, _), .cancel(let id):
-            guard let job = jobs[id] else { return .notFound(id) }
-            if case .cancel = command, job.state == "running" || job.state == "cancelled" {
-                jobs[id]?.state = "cancelled"
-                return nil
-            }
-            return job.state == "running" ? nil : .finished(id, job.state)
-        case .heartbeat(let job, let part, let claim), .complete(let job, let part, let claim, _, _),
-            .fail(let job, let part, let claim, _, _), .release(let job, let part, let claim):
-            (id, number, token) = (job, part, claim)
+    private func follow(_ action: any JobAction) -> JobRefusal? {
+        if let action = action as? any ClaimedPartAction { return follow(claimed: action) }
+        guard let id = (action as? ClaimPart)?.id ?? (action as? CancelJob)?.id else { return nil }
+        guard let job = jobs[id] else { return .notFound(id) }
+        if action is CancelJob, job.state == "running" || job.state == "cancelled" {
+            jobs[id]?.state = "cancelled"
+            return nil
         }
+        return job.state == "running" ? nil : .finished(id, job.state)
+    }
+
+    private func follow(claimed action: any ClaimedPartAction) -> JobRefusal? {
+        let (id, number, token) = (action.id, action.number, action.token)
         guard let job = jobs[id] else { return .notFound(id) }
         let part = job.parts[Int(number)]
         if let result = part.result {
             // Who has not heard the answer says it again.
-            if case .complete = command, result.token == token { return nil }
+            if action is CompletePart, result.token == token { return nil }
             return .partDone(id, part: number)
         }
         guard job.state == "running" else { return .finished(id, job.state) }
         guard part.claims[token] != nil else { return .notHolder(id, part: number, token: token) }
-        switch command {
-        case .complete(_, _, _, _, let result):
+        switch action {
+        case let complete as CompletePart:
             jobs[id]?.parts[Int(number)].claims = [:]
-            jobs[id]?.parts[Int(number)].result = (token, result)
+            jobs[id]?.parts[Int(number)].result = (token, complete.result)
             if job.done + 1 >= Int(job.new.quorum) { jobs[id]?.state = "completed" }
-        case .fail(_, _, _, _, let isFinal):
+        case let fail as FailPart:
             endSeat(of: id, number, token, hasFailed: true)
-            if isFinal { jobs[id]?.state = "failed" }
-        case .release: endSeat(of: id, number, token, hasFailed: false)
+            if fail.isFinal { jobs[id]?.state = "failed" }
+        case is ReleasePart: endSeat(of: id, number, token, hasFailed: false)
         default: break
         }
         return nil

@@ -26,38 +26,39 @@ final class HoldersStopInTime: Invariant {
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
         switch fact {
         case .invoked(let operation):
-            guard case .write(.coordinate(.seat(let command)), _) = operation.action else { return }
-            switch command {
-            case .release(let seat, let token): holders[seat]?.removeAll { $0.token == token }
-            case .clear(let seat):
-                holders[seat] = nil
-                broken.insert(seat)
+            guard case .write(let write, _) = operation.action else { return }
+            switch write.action {
+            case let release as ReleaseLock: holders[release.seat]?.removeAll { $0.token == release.token }
+            case let action as BreakLock:
+                holders[action.seat] = nil
+                broken.insert(action.seat)
             default: break
             }
         case .returned(let operation):
-            guard case .write(.coordinate(.seat(let command)), _) = operation.action,
+            guard case .write(.coordinate(.act(let action)), _) = operation.action,
                 case .written(.coordinated(.seat(let outcome)))? = operation.outcome,
                 let now = operation.returned
             else { return }
-            try end(command, outcome, invoked: operation.invoked, now)
+            try end(action.value, outcome, invoked: operation.invoked, now)
         default: break
         }
     }
 
     private func end(
-        _ command: SeatCommand, _ outcome: SeatOutcome, invoked: Instant, _ now: Instant
+        _ action: any Action, _ outcome: SeatOutcome, invoked: Instant, _ now: Instant
     ) throws(Violation) {
         let seat: SeatName
         var holder: Holder
-        switch (command, outcome) {
-        case (.acquire(let request), .granted(let grant)):
+        switch (action, outcome) {
+        case (let acquire as AcquireLock, .granted(let grant)):
+            let request = acquire.request
             guard request.lease == nil, request.seat.kind != .semaphore else { return }
             seat = grant.seat
             holder = Holder(
                 token: grant.token, mode: grant.mode, timeToLive: request.timeToLive, end: .zero)
-        case (.renew(let renewed, let token), .renewed):
-            guard let known = holders[renewed]?.first(where: { $0.token == token }) else { return }
-            (seat, holder) = (renewed, known)
+        case (let renew as RenewLock, .renewed):
+            guard let known = holders[renew.seat]?.first(where: { $0.token == renew.token }) else { return }
+            (seat, holder) = (renew.seat, known)
         default: return
         }
         guard !broken.contains(seat) else { return }

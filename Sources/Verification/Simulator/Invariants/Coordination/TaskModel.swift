@@ -101,27 +101,28 @@ struct TaskModel {
     }
 
     /// Something that only the holder of the present claim may say.
-    mutating func use(_ command: TaskCommand, _ id: TaskID, _ token: UInt64, at time: WallTime) -> Outcome {
+    mutating func use(_ action: any ClaimedTaskAction, at time: WallTime) -> Outcome {
+        let (id, token) = (action.id, action.token)
         guard let place = place(of: id) else { return .refused(.coordination(.task(.notFound(id)))) }
         let task = tasks[place]
         if task.token == token {
             // Who has not heard the answer says it again.
-            if case .complete = command, task.state == .completed {
+            if action is CompleteTask, task.state == .completed {
                 return .coordinated(.task(.completed(id)))
             }
-            if case .fail = command, task.failure == .reported {
+            if action is FailTask, task.failure == .reported {
                 return .coordinated(.task(.failed(id, retryAfter: nil)))
             }
         }
         guard task.state == .claimed, task.token == token else {
             return .refused(.coordination(.task(.notHolder(id, token: token))))
         }
-        switch command {
-        case .complete:
+        switch action {
+        case is CompleteTask:
             finish(place, .completed)
             return .coordinated(.task(.completed(id)))
-        case .fail(_, _, _, let isFinal):
-            if isFinal || task.attempts >= task.new.maximumAttempts {
+        case let fail as FailTask:
+            if fail.isFinal || task.attempts >= task.new.maximumAttempts {
                 finish(place, .failed, .reported)
                 return .coordinated(.task(.failed(id, retryAfter: nil)))
             }
@@ -130,7 +131,7 @@ struct TaskModel {
             (tasks[place].state, tasks[place].isHeldBack) = (.waiting, true)
             tasks[place].due = time.milliseconds + delay
             return .coordinated(.task(.failed(id, retryAfter: delay)))
-        case .release:
+        case is ReleaseTask:
             undo(place)
             return .coordinated(.task(.released(id)))
         default:

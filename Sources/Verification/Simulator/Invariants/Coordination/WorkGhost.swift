@@ -14,9 +14,8 @@ struct WorkGhost: Sendable {
     /// after the next one that has.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
-        case .coordinate(.task), .coordinate(.timers(.fire)), .coordinate(.timers(.turnBack)),
-            .coordinate(.abandon):
-            break
+        case .coordinate(.act(let action)) where action.value is any TaskAction: break
+        case .coordinate(.timers(.fire)), .coordinate(.timers(.turnBack)), .coordinate(.abandon): break
         default: return nil
         }
         tasks = keyspace.tasks(limit: .max).tasks
@@ -36,7 +35,8 @@ struct JobGhost: Sendable {
     /// Nil if the command has nothing to do with them, likewise.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
-        case .coordinate(.job), .coordinate(.timers(.fire)), .coordinate(.abandon): break
+        case .coordinate(.act(let action)) where action.value is any JobAction: break
+        case .coordinate(.timers(.fire)), .coordinate(.abandon): break
         default: return nil
         }
         jobs = keyspace.jobs(limit: .max)
@@ -55,7 +55,8 @@ struct InboxGhost: Sendable {
     /// Nil if the command has nothing to do with them, likewise.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
-        case .coordinate(.participant), .coordinate(.timers(.fire)): break
+        case .coordinate(.act(let action)) where action.value is any ParticipantAction: break
+        case .coordinate(.timers(.fire)): break
         default: return nil
         }
         messages = [:]

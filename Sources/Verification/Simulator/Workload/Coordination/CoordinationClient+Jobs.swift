@@ -11,26 +11,26 @@ struct HeldPart: Sendable {
 
 extension CoordinationClient {
     /// Something that is done with jobs.
-    mutating func jobCommand() -> JobCommand {
+    mutating func jobAction() -> any JobAction {
         if !work.parts.isEmpty, random.chance(550_000) { return workOnPart() }
-        guard let job = work.job, !random.chance(80_000) else { return .begin(newJob()) }
-        return random.chance(30_000) ? .cancel(job) : .claim(job, worker: "w\(client)")
+        guard let job = work.job, !random.chance(80_000) else { return BeginJob(newJob()) }
+        return random.chance(30_000) ? CancelJob(job) : ClaimPart(job, worker: "w\(client)")
     }
 
     /// Goes on with the part that it was given last, or with one that it may have lost since.
-    mutating func workOnPart() -> JobCommand {
-        guard let last = work.parts.last else { return .begin(newJob()) }
+    mutating func workOnPart() -> any JobAction {
+        guard let last = work.parts.last else { return BeginJob(newJob()) }
         let held = random.chance(200_000) ? random.pick(work.parts) : last
         let (job, part, token) = (held.job, held.part, held.token)
         let choice = random.below(20)
-        if choice < 4 { return .heartbeat(job, part: part, token: token) }
+        if choice < 4 { return HeartbeatPart(job, part: part, token: token) }
         if !random.chance(200_000) { work.parts.removeAll { $0.token == token } }
         switch choice {
         case 4...15:
-            return .complete(job, part: part, token: token, .other, Array(name().utf8))
+            return CompletePart(job, part: part, token: token, .other, Array(name().utf8))
         case 16...17:
-            return .fail(job, part: part, token: token, reason: [], isFinal: random.chance(100_000))
-        default: return .release(job, part: part, token: token)
+            return FailPart(job, part: part, token: token, reason: [], isFinal: random.chance(100_000))
+        default: return ReleasePart(job, part: part, token: token)
         }
     }
 
@@ -52,7 +52,7 @@ extension CoordinationClient {
         switch outcome {
         case .begun(let job, _):
             work.job = job
-            if random.coin() { followUp = .say(.coordinate(.job(.claim(job, worker: "w\(client)")))) }
+            if random.coin() { followUp = .say(.act(ClaimPart(job, worker: "w\(client)"))) }
         case .claimed(let part?):
             Self.note(HeldPart(job: part.job, part: part.part, token: part.token), in: &work.parts)
             if random.chance(600_000) { followUp = .workOnPart }

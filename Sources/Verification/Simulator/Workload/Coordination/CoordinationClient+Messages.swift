@@ -10,12 +10,12 @@ extension CoordinationClient {
     private static let node = "n1"
 
     /// Something that is done with participants and their messages.
-    mutating func participate() -> ParticipantCommand {
+    mutating func participate() -> any ParticipantAction {
         switch random.below(20) {
         case 0...5:
-            return .register(
+            return RegisterParticipant(
                 name: inbox(), home: Self.node, moves: random.coin(), timeToLive: longSpan())
-        case 6: return .remove(name: inbox())
+        case 6: return RemoveParticipant(name: inbox())
         case 7...14: return send()
         default: return take() ?? send()
         }
@@ -26,9 +26,9 @@ extension CoordinationClient {
     }
 
     /// A message for one or two inboxes.
-    private mutating func send() -> ParticipantCommand {
+    private mutating func send() -> any ParticipantAction {
         let names = Set([random.pick(Self.inboxes), random.pick(Self.inboxes)]).sorted()
-        return .send(
+        return SendLoggedMessage(
             LoggedLetter(
                 to: names.map { .init(inbox: $0, isNode: $0 == Self.node) }, sender: "c\(client)",
                 channel: "",
@@ -36,10 +36,10 @@ extension CoordinationClient {
     }
 
     /// Takes out what it has seen, or one of it. Now and then it does so again.
-    mutating func take() -> ParticipantCommand? {
+    mutating func take() -> (any ParticipantAction)? {
         guard let seen = work.seen else { return nil }
         if !random.chance(250_000) { work.seen = nil }
-        return .take(inbox: seen.inbox, random.coin() ? seen.numbers : [random.pick(seen.numbers)])
+        return AcknowledgeInbox(inbox: seen.inbox, random.coin() ? seen.numbers : [random.pick(seen.numbers)])
     }
 
     /// Looks into an inbox as a node shows it, which may be behind.

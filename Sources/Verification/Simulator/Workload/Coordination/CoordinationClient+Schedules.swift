@@ -8,14 +8,14 @@ extension CoordinationClient {
     static let schedules = ["every-minute": 1, "every-two": 2]
 
     /// Something that is done with schedules.
-    mutating func schedule() -> TaskCommand {
+    mutating func schedule() -> any TaskAction {
         let name = random.chance(700_000) ? "every-minute" : "every-two"
         guard let minutes = Self.schedules[name], let times = try? Cron("*/\(minutes) * * * *"),
             !random.chance(100_000)
-        else { return .unschedule(name) }
+        else { return DeleteSchedule(name) }
         // Of a kind that only those claim who take any: so it may still be there when the next one is due.
         var task = NewTask(kind: "scheduled", payload: Array(name.utf8))
         task.timeout = span()
-        return .schedule(name, SchedulePlan(times, task, skipsOverlap: random.coin()))
+        return PutSchedule(name, SchedulePlan(times, task, skipsOverlap: random.coin()))
     }
 }

@@ -20,23 +20,23 @@ struct WorkMemory: Sendable {
 
 extension CoordinationClient {
     /// Something that is done with tasks.
-    mutating func task() -> TaskCommand {
+    mutating func task() -> any TaskAction {
         if !work.claims.isEmpty, random.chance(350_000) { return goOn() }
         switch random.below(20) {
-        case 0...6: return .add(newTask())
+        case 0...6: return AddTask(newTask())
         case 7...13: return claimTasks()
         case 14...17:
-            return .register(
+            return RegisterWorker(
                 worker: worker(), timeToLive: longSpan(),
                 capacity: random.coin() ? 1 : random.number(in: 2...3),
                 labels: random.coin() ? ["big"] : [])
-        case 18: return .remove(worker: worker())
-        default: return work.tasks.isEmpty ? .add(newTask()) : .cancel(random.pick(work.tasks))
+        case 18: return RemoveWorker(worker: worker())
+        default: return work.tasks.isEmpty ? AddTask(newTask()) : CancelTask(random.pick(work.tasks))
         }
     }
 
     /// Goes on with the task that it was given last, or with one that it may have lost since.
-    mutating func goOn() -> TaskCommand {
+    mutating func goOn() -> any TaskAction {
         guard let last = work.claims.last else { return claimTasks() }
         let (task, token) = random.chance(250_000) ? random.pick(work.claims) : last
         let place = random.below(20)
@@ -44,14 +44,15 @@ extension CoordinationClient {
             // It comes back to it.
             followUp = .goOn
             return place == 0
-                ? .progress(task, token: token, Array(name().utf8)) : .heartbeat(task, token: token)
+                ? ReportTaskProgress(task, token: token, Array(name().utf8))
+                : HeartbeatTask(task, token: token)
         }
         if !random.chance(200_000) { work.claims.removeAll { $0.token == token } }
         switch place {
-        case 6...14: return .complete(task, token: token, result: Array(name().utf8))
-        case 15...16: return .fail(task, token: token, reason: [], isFinal: random.chance(200_000))
-        case 17...18: return .release(task, token: token)
-        default: return .cancel(task)
+        case 6...14: return CompleteTask(task, token: token, result: Array(name().utf8))
+        case 15...16: return FailTask(task, token: token, reason: [], isFinal: random.chance(200_000))
+        case 17...18: return ReleaseTask(task, token: token)
+        default: return CancelTask(task)
         }
     }
 
@@ -73,8 +74,8 @@ extension CoordinationClient {
         return task
     }
 
-    mutating func claimTasks() -> TaskCommand {
-        .claim(worker: worker(), kinds: random.coin() ? [] : ["a"], maximum: random.number(in: 1...2))
+    mutating func claimTasks() -> any TaskAction {
+        ClaimTasks(worker: worker(), kinds: random.coin() ? [] : ["a"], maximum: random.number(in: 1...2))
     }
 
     private mutating func worker() -> String {
@@ -86,14 +87,14 @@ extension CoordinationClient {
         switch outcome {
         case .added(let id, _, _):
             Self.note(id, in: &work.tasks)
-            if random.chance(250_000) { followUp = .say(.coordinate(.task(.add(newTask())))) }
+            if random.chance(250_000) { followUp = .say(.act(AddTask(newTask()))) }
         case .claimed(let tasks):
             for task in tasks { Self.note((task.id, task.token), in: &work.claims) }
             guard !tasks.isEmpty, random.chance(800_000) else { return }
             // Some want more before they have done anything.
-            followUp = random.chance(250_000) ? .say(.coordinate(.task(claimTasks()))) : .goOn
+            followUp = random.chance(250_000) ? .say(.act(claimTasks())) : .goOn
         case .registered:
-            if random.chance(700_000) { followUp = .say(.coordinate(.task(claimTasks()))) }
+            if random.chance(700_000) { followUp = .say(.act(claimTasks())) }
         default: break
         }
     }

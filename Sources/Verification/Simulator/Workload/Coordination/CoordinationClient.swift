@@ -73,7 +73,7 @@ struct CoordinationClient: Sendable {
         case .leases: return Asked(operation: random.chance(650_000) ? lease() : leasedPut())
         // Things are held under leases.
         case .seats:
-            return Asked(operation: random.chance(200_000) ? lease() : .coordinate(.seat(seat())))
+            return Asked(operation: random.chance(200_000) ? lease() : .act(seat()))
         case .queues: return Asked(operation: .act(queue()))
         case .outcomes:
             guard random.chance(200_000), let request = cancel() else { return once() }
@@ -81,10 +81,10 @@ struct CoordinationClient: Sendable {
         case .fences: return Asked(operation: fenced())
         case .barriers: return Asked(operation: .act(barrier()))
         case .tasks:
-            return Asked(operation: .coordinate(.task(random.chance(200_000) ? schedule() : task())))
-        case .messages: return Asked(operation: .coordinate(.participant(participate())))
+            return Asked(operation: .act(random.chance(200_000) ? schedule() : task()))
+        case .messages: return Asked(operation: .act(participate()))
         case .groups: return Asked(operation: .act(groupAction()))
-        case .jobs: return Asked(operation: .coordinate(.job(jobCommand())))
+        case .jobs: return Asked(operation: .act(jobAction()))
         }
     }
 
@@ -113,11 +113,11 @@ struct CoordinationClient: Sendable {
         case .write: return Asked(operation: fenced())
         case .leave(let barrier): return Asked(operation: .act(leave(barrier)))
         case .release(let fence):
-            return Asked(operation: .coordinate(.seat(.release(fence.seat, token: fence.token))))
-        case .goOn: return Asked(operation: .coordinate(.task(goOn())))
-        case .workOnPart: return Asked(operation: .coordinate(.job(workOnPart())))
+            return Asked(operation: .act(ReleaseLock(fence.seat, token: fence.token)))
+        case .goOn: return Asked(operation: .act(goOn()))
+        case .workOnPart: return Asked(operation: .act(workOnPart()))
         case .say(let operation): return Asked(operation: operation)
-        case .take: return take().map { Asked(operation: .coordinate(.participant($0))) }
+        case .take: return take().map { Asked(operation: .act($0)) }
         }
     }
 
@@ -162,12 +162,11 @@ struct CoordinationClient: Sendable {
         case .coordinate(.act(let action)) where action.value is ArriveAtBarrier && random.chance(600_000):
             followUp = .say(operation)
         case .fenced(let fences, _) where random.chance(600_000): followUp = .release(fences[0])
-        case .coordinate(.task(let command)) where random.chance(600_000):
-            switch command {
-            case .complete, .fail: followUp = .say(operation)
-            default: return
-            }
-        case .coordinate(.job(.complete)) where random.chance(600_000): followUp = .say(operation)
+        case .coordinate(.act(let action)) where action.value is any TaskAction && random.chance(600_000):
+            guard action.value is CompleteTask || action.value is FailTask else { return }
+            followUp = .say(operation)
+        case .coordinate(.act(let action)) where action.value is CompletePart && random.chance(600_000):
+            followUp = .say(operation)
         case .coordinate(.act(let action)) where action.value is LeaveGroup:
             loseName()
             return
@@ -238,10 +237,10 @@ struct CoordinationClient: Sendable {
         case 0...3:
             var terms = LeaseTerms(id: id, timeToLive: span(), end: random.coin() ? .delete : .release)
             if random.coin() { terms.lockDelay = span() }
-            return .coordinate(.lease(.grant(terms)))
+            return .act(GrantLease(terms))
         case 4...8:
-            return .coordinate(.lease(.renew(id: id, timeToLive: random.chance(200_000) ? span() : nil)))
-        default: return .coordinate(.lease(.revoke(id: id)))
+            return .act(RenewLease(id: id, timeToLive: random.chance(200_000) ? span() : nil))
+        default: return .act(RevokeLease(id: id))
         }
     }
 
@@ -265,24 +264,24 @@ struct CoordinationClient: Sendable {
         }
     }
 
-    private mutating func seat() -> SeatCommand {
+    private mutating func seat() -> any LockAction {
         if let mine = held.last, random.chance(450_000) {
             let chosen = random.chance(200_000) ? random.pick(held) : mine
             switch random.below(10) {
             case 0...5:
                 if !random.chance(100_000) { held.removeAll { $0.token == chosen.token } }
-                return .release(chosen.seat, token: chosen.token)
-            case 6...8: return .renew(chosen.seat, token: chosen.token)
-            case _ where chosen.seat.kind != .election: return .renew(chosen.seat, token: chosen.token)
-            default: return .proclaim(chosen.seat, token: chosen.token, value: name())
+                return ReleaseLock(chosen.seat, token: chosen.token)
+            case 6...8: return RenewLock(chosen.seat, token: chosen.token)
+            case _ where chosen.seat.kind != .election: return RenewLock(chosen.seat, token: chosen.token)
+            default: return ProclaimValue(chosen.seat, token: chosen.token, value: name())
             }
         }
         let seat = seatName()
         if seat.kind == .semaphore, random.chance(200_000) {
-            return .configure(seat.name, permits: UInt64(random.number(in: 1...4)))
+            return PutSemaphore(seat.name, permits: UInt64(random.number(in: 1...4)))
         }
-        if random.chance(20_000) { return .clear(seat) }
-        return .acquire(claimRequest(seat))
+        if random.chance(20_000) { return BreakLock(seat) }
+        return AcquireLock(claimRequest(seat))
     }
 
     private mutating func claimRequest(_ seat: SeatName) -> SeatRequest {
@@ -362,10 +361,10 @@ struct CoordinationClient: Sendable {
                     key: key(), value: Array(name().utf8), guard: random.coin() ? .absent : nil,
                     returnPrevious: false)
             case 3: .act(enqueue("q0"))
-            case 4...6: .coordinate(.seat(.acquire(claimRequest(seatName()))))
+            case 4...6: .act(AcquireLock(claimRequest(seatName())))
             case 7: .act(arrival())
-            case 8: .coordinate(.task(.add(newTask())))
-            case 9: .coordinate(.task(claimTasks()))
+            case 8: .act(AddTask(newTask()))
+            case 9: .act(claimTasks())
             default: .act(receive())
             }
         if random.chance(200_000), let fence = fence() { operation = .fenced([fence], operation) }

@@ -1,0 +1,234 @@
+// The actions on jobs and their parts.
+
+package import Primitives
+
+enum JobActions {
+    static let all: [any Action.Type] = [
+        BeginJob.self, ClaimPart.self, HeartbeatPart.self, CompletePart.self, FailPart.self, ReleasePart.self,
+        CancelJob.self,
+    ]
+}
+
+/// An action on a job or one of its parts.
+package protocol JobAction: AuthorizedAction where Given == JobOutcome {}
+
+extension JobOutcome: ActionResult {
+    package static let code = ActionCode(13)
+    package var outcome: CoordinationOutcome { .job(self) }
+    package var isNew: Bool { if case .begun = self { true } else { false } }
+    package var isEmpty: Bool { self == .claimed(nil) }
+}
+
+/// Starts a job.
+package struct BeginJob: JobAction {
+    package static let code = ActionCode(13, 1), needsRoom = true
+    package var job = NewJob(.list([]))
+    package init() {}
+    package init(_ job: NewJob) { self.job = job }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&job) }
+
+    package var permission: Need { Need(.write, .jobs) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.coordination.jobCounts.running < Limits.runningJobs else {
+            throw .job(.tooMany(Limits.runningJobs))
+        }
+        let time = state.lastTime
+        let record = state.coordination.begin(job, at: time)
+        return .begun(record.id, parts: record.count)
+    }
+}
+
+/// Claims a part of a job for a worker.
+package struct ClaimPart: JobAction {
+    package static let code = ActionCode(13, 2)
+    package var id = JobID(0), worker = ""
+    package init() {}
+    package init(_ id: JobID, worker: String) { (self.id, self.worker) = (id, worker) }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id)
+        try f("worker", &worker, .name.needed)
+    }
+
+    package var permission: Need { Need(.acquire, .jobs) }
+    package func usesReserve(in _: Keyspace) -> Bool { true }
+
+    package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> JobOutcome {
+        guard var job = state.job(id) else { throw .job(.notFound(id)) }
+        guard job.isRunning else { throw .job(.finished(id, job.standing.name)) }
+        guard state.hasRoom else { throw .coordination(.full) }
+        let time = state.lastTime
+        return .claimed(state.coordination.claimPart(of: &job, for: worker, id: request, at: time))
+    }
+}
+
+/// Cancels a job that has not completed or failed.
+package struct CancelJob: JobAction {
+    package static let code = ActionCode(13, 7)
+    package var id = JobID(0)
+    package init() {}
+    package init(_ id: JobID) { self.id = id }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
+
+    package var permission: Need { Need(.write, .jobs) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+        guard var job = state.job(id) else { throw .job(.notFound(id)) }
+        let time = state.lastTime
+        switch job.standing {
+        case .running: state.coordination.finish(&job, .cancelled, at: time)
+        case .cancelled: break
+        case .completed, .failed: throw .job(.finished(id, job.standing.name))
+        }
+        return .cancelled(id)
+    }
+}
+
+// MARK: - Actions of a claim's holder
+
+/// An action that only the holder of one of a part's claims may perform.
+package protocol ClaimedPartAction: JobAction {
+    var id: JobID { get set }
+    /// The number of the part.
+    var number: UInt32 { get set }
+    /// The claim's fencing token.
+    var token: UInt64 { get set }
+}
+
+extension ClaimedPartAction {
+    package var permission: Need { Need(.acquire, .jobs) }
+
+    fileprivate mutating func claimFields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id)
+        try f("part", &number)
+        try f("token", &token)
+    }
+
+    /// Returns the job, the part, and the index of this claim among the part's claims.
+    fileprivate func claim(in state: Keyspace) throws(Refusal) -> (JobRecord, JobPart, Int) {
+        guard let job = state.job(id) else { throw .job(.notFound(id)) }
+        guard number < job.count else { throw .job(.partNotFound(id, part: number, of: job.count)) }
+        let part = state.coordination.part(number, of: id) ?? JobPart()
+        guard part.result == nil else { throw .job(.partDone(id, part: number)) }
+        guard job.isRunning else { throw .job(.finished(id, job.standing.name)) }
+        guard let index = part.claims.firstIndex(where: { $0.token == token }) else {
+            throw .job(.notHolder(id, part: number, token: token))
+        }
+        return (job, part, index)
+    }
+}
+
+/// Restarts the timeout of a claim.
+package struct HeartbeatPart: ClaimedPartAction {
+    package static let code = ActionCode(13, 3)
+    package var id = JobID(0), number: UInt32 = 0, token: UInt64 = 0
+    package init() {}
+    package init(_ id: JobID, part: UInt32, token: UInt64) {
+        (self.id, number, self.token) = (id, part, token)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+        var (job, part, index) = try claim(in: state)
+        let time = state.lastTime
+        let deadline = state.coordination.prolong(index, on: number, &part, of: job, at: time)
+        return .kept(id, part: number, deadline: deadline)
+    }
+}
+
+/// Completes a part with a result.
+package struct CompletePart: ClaimedPartAction {
+    package static let code = ActionCode(13, 4)
+    package var id = JobID(0), number: UInt32 = 0, token: UInt64 = 0
+    package var kind = ResultKind.other, result: [UInt8] = []
+    package init() {}
+    package init(_ id: JobID, part: UInt32, token: UInt64, _ kind: ResultKind, _ result: [UInt8]) {
+        (self.id, number, self.token, self.kind, self.result) = (id, part, token, kind, result)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try claimFields(&f)
+        try f.hidden(&kind)
+        try f("result", &result, .bytes(0...Limits.partResultBytes))
+    }
+
+    package func usesReserve(in _: Keyspace) -> Bool { true }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+        // A client retries after a lost response. The first result stays.
+        if state.coordination.part(number, of: id)?.result?.token == token, state.job(id) != nil {
+            return .done(id, part: number)
+        }
+        if isPlanted(.lateResultReplaces) {
+            if var part = state.coordination.part(number, of: id), part.result != nil {
+                part.result = JobPart.Result(token: token, bytes: result)
+                state.coordination.set(.part(number, of: id), part)
+                return .done(id, part: number)
+            }
+        }
+        var (job, part, index) = try claim(in: state)
+        guard job.combination.takes(kind, after: job.firstKind) else {
+            throw .job(.unsuited(id, part: number, job.combination, kind))
+        }
+        guard job.byteCount + UInt64(result.count) <= UInt64(Limits.jobBytes) else {
+            throw .job(.tooLong(id, Limits.jobBytes))
+        }
+        let time = state.lastTime
+        state.coordination.complete(index, on: number, &part, of: &job, kind, result, at: time)
+        return .done(id, part: number)
+    }
+}
+
+/// Fails an attempt at a part. A final failure fails the whole job.
+package struct FailPart: ClaimedPartAction {
+    package static let code = ActionCode(13, 5)
+    package var id = JobID(0), number: UInt32 = 0, token: UInt64 = 0, reason: [UInt8] = [], isFinal = false
+    package init() {}
+    package init(_ id: JobID, part: UInt32, token: UInt64, reason: [UInt8], isFinal: Bool) {
+        (self.id, number, self.token, self.reason, self.isFinal) = (id, part, token, reason, isFinal)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try claimFields(&f)
+        try f("reason", &reason, .bytes(0...Limits.taskNoteBytes))
+        try f("final", &isFinal)
+    }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+        var (job, part, index) = try claim(in: state)
+        let time = state.lastTime
+        state.coordination.endSeat(index, on: number, &part, of: &job, .failed)
+        if isFinal {
+            let failure = JobFailure(part: number, isTimeout: false, reason: reason)
+            state.coordination.finish(&job, .failed(failure), at: time)
+        } else {
+            state.coordination.giveUp(&job, number, part, isTimeout: false, reason: reason, at: time)
+        }
+        let left = job.maximumAttempts - min(part.failures, job.maximumAttempts)
+        // A job that still runs with no attempts left has another claim on this part, which may succeed.
+        return .failed(id, part: number, attemptsLeft: job.isRunning ? max(left, 1) : 0)
+    }
+}
+
+/// Gives up a claim without counting a failure.
+package struct ReleasePart: ClaimedPartAction {
+    package static let code = ActionCode(13, 6)
+    package var id = JobID(0), number: UInt32 = 0, token: UInt64 = 0
+    package init() {}
+    package init(_ id: JobID, part: UInt32, token: UInt64) {
+        (self.id, number, self.token) = (id, part, token)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+        var (job, part, index) = try claim(in: state)
+        state.coordination.endSeat(index, on: number, &part, of: &job, .released)
+        return .released(id, part: number)
+    }
+}

@@ -1,0 +1,154 @@
+// The actions on participants and their logged messages.
+
+package import Primitives
+
+enum ParticipantActions {
+    static let all: [any Action.Type] = [
+        RegisterParticipant.self, RemoveParticipant.self, SendLoggedMessage.self, AcknowledgeInbox.self,
+    ]
+}
+
+/// An action on a participant or an inbox.
+package protocol ParticipantAction: AuthorizedAction where Given == ParticipantOutcome {}
+
+extension ParticipantOutcome: ActionResult {
+    package static let code = ActionCode(11)
+    package var outcome: CoordinationOutcome { .participant(self) }
+    package var isNew: Bool { if case .registered(_, _, let isNew) = self { isNew } else { false } }
+}
+
+/// Registers a participant, or renews its lease.
+package struct RegisterParticipant: ParticipantAction {
+    package static let code = ActionCode(11, 1)
+    package var name = ""
+    /// The node that keeps the participant's inbox and state.
+    package var home = ""
+    /// Whether a participant that is already registered moves to `home`.
+    package var moves = false
+    /// In milliseconds.
+    package var timeToLive: Int64 = 0
+    package init() {}
+    package init(name: String, home: String, moves: Bool, timeToLive: Int64) {
+        (self.name, self.home, self.moves, self.timeToLive) = (name, home, moves, timeToLive)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("participant", &name, .name.needed)
+        try f("home", &home, .bytes(1...Int.max).needed)
+        try f("move", &moves)
+        try f("ttl", &timeToLive, .span(1...Int64.max).needed)
+    }
+
+    package var permission: Need { Need(.acquire, .participants, name) }
+    package func usesReserve(in state: Keyspace) -> Bool { state.participant(name) == nil }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ParticipantOutcome {
+        let row = RowKey(.participant, name)
+        if var participant = state.participant(name),
+            let lease = state.renewLease(participant.lease, timeToLive: timeToLive)
+        {
+            if moves, participant.home != home {
+                participant.home = home
+                state.coordination.set(row, participant)
+                state.coordination.news.append(.changed(row))
+            }
+            return .registered(participant, lease, isNew: false)
+        }
+        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.coordination.count(RowKey(.participant)) < Limits.participants else {
+            throw .coordination(.participant(.tooMany(Limits.participants)))
+        }
+        let lease = state.grantLease(LeaseTerms(timeToLive: timeToLive, name: name), isPrivate: true)
+        state.coordination.hold(row, under: lease.id)
+        let participant = Participant(name: name, lease: lease.id, home: home, registeredAt: state.lastTime)
+        state.coordination.set(row, participant)
+        state.coordination.news.append(.changed(row))
+        return .registered(participant, lease, isNew: true)
+    }
+}
+
+/// Removes a participant. Its logged messages stay until they expire.
+package struct RemoveParticipant: ParticipantAction {
+    package static let code = ActionCode(11, 2)
+    package var name = ""
+    package init() {}
+    package init(name: String) { self.name = name }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("participant", &name, .name.needed)
+    }
+
+    package var permission: Need { Need(.acquire, .participants, name) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ParticipantOutcome {
+        guard let participant = state.participant(name) else {
+            throw .coordination(.participant(.notFound(name)))
+        }
+        let row = RowKey(.participant, name)
+        state.coordination.endParticipant(row)
+        state.coordination.letGo(row, of: participant.lease)
+        state.endIfUnused(participant.lease)
+        return .removed(name)
+    }
+}
+
+/// Stores a message in the inbox of each recipient. It is rejected only if no inbox accepts it.
+package struct SendLoggedMessage: ParticipantAction {
+    package static let code = ActionCode(11, 3), needsRoom = true
+    package var letter = LoggedLetter(to: [], sender: "", channel: "", body: [], timeToLive: 0)
+    package init() {}
+    package init(_ letter: LoggedLetter) { self.letter = letter }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&letter) }
+
+    package var permission: Need { Need(.write, .participants) }
+
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
+        letter.to.map { permission.scoped(to: $0.inbox) }
+    }
+
+    /// Each recipient gets a copy.
+    package var storedBytes: Int {
+        letter.to.count * (letter.body.count + letter.context.count + 4 * RowFootprint.rowOverhead)
+    }
+
+    package func carryOut(in state: inout Keyspace, for id: RequestID) throws(Refusal) -> ParticipantOutcome {
+        guard state.hasRoom else { throw .coordination(.full) }
+        let time = state.lastTime
+        let deliveries = letter.to.map { recipient -> LoggedDelivery in
+            guard recipient.isNode || state.participant(recipient.inbox) != nil else { return .unknown }
+            let until = WallTime(milliseconds: time.milliseconds + letter.timeToLive)
+            let number = state.coordination.nextNumber()
+            let message = LoggedMessage(
+                number: number, id: id, sender: letter.sender, channel: letter.channel, body: letter.body,
+                context: letter.context, sentAt: time, until: until)
+            let isKept = state.coordination.keep(message, in: recipient.inbox, for: letter.timeToLive)
+            return isKept ? .kept(number) : .refused
+        }
+        let isKept = deliveries.contains { if case .kept = $0 { true } else { false } }
+        if !isKept, let first = deliveries.first, let name = letter.to.first?.inbox {
+            throw .coordination(.participant(first == .unknown ? .notFound(name) : .inboxFull(name)))
+        }
+        return .sent(deliveries)
+    }
+}
+
+/// Removes the logged messages with these numbers from an inbox.
+package struct AcknowledgeInbox: ParticipantAction {
+    package static let code = ActionCode(11, 4)
+    package var inbox = "", numbers: [UInt64] = []
+    package init() {}
+    package init(inbox: String, _ numbers: [UInt64]) { (self.inbox, self.numbers) = (inbox, numbers) }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("inbox", &inbox, .name.needed)
+        try f.hidden(&numbers)
+        try f.check(1...Limits.inboxMessages ~= numbers.count, "id", "names no messages or too many")
+    }
+
+    package var permission: Need { Need(.acquire, .participants, inbox) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ParticipantOutcome {
+        .taken(state.coordination.take(numbers, from: inbox))
+    }
+}

@@ -1,0 +1,61 @@
+// The actions on schedules.
+
+package import Primitives
+
+/// Creates or changes a schedule. If its cron expression is unchanged it keeps its next due time, so that a
+/// run that is due right now is not skipped.
+package struct PutSchedule: TaskAction {
+    package static let code = ActionCode(8, 21), needsRoom = true
+    package var name = "", plan = SchedulePlan(Cron(), NewTask(kind: ""))
+    package init() {}
+    package init(_ name: String, _ plan: SchedulePlan) { (self.name, self.plan) = (name, plan) }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("schedule", &name, .name.needed)
+        try f.hidden(&plan)
+    }
+
+    package var permission: Need { Need(.write, .schedules, name) }
+
+    /// The schedule will add tasks on behalf of the caller.
+    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
+        [permission, AddTask(plan.task).permission]
+    }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        let (known, time) = (state.coordination.schedule(name), state.lastTime)
+        let isSame = known?.plan.times == plan.times
+        guard let next = isSame ? known?.next : plan.times.next(after: time) else { throw .task(.neverFires) }
+        guard state.hasRoom else { throw .coordination(.full) }
+        guard known != nil || state.coordination.count(RowKey(.schedule)) < Limits.schedules else {
+            throw .task(.tooManySchedules(Limits.schedules))
+        }
+        var schedule = known ?? Schedule(name: name, plan: plan, next: next)
+        (schedule.plan, schedule.next) = (plan, next)
+        state.coordination.set(schedule)
+        state.coordination.armSchedules(at: time)
+        return .scheduled(schedule, isNew: known == nil)
+    }
+}
+
+/// Deletes a schedule. The tasks that it added remain.
+package struct DeleteSchedule: TaskAction {
+    package static let code = ActionCode(8, 22)
+    package var name = ""
+    package init() {}
+    package init(_ name: String) { self.name = name }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("schedule", &name, .name.needed)
+    }
+
+    package var permission: Need { Need(.write, .schedules, name) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        guard let schedule = state.coordination.schedule(name) else { throw .task(.scheduleNotFound(name)) }
+        let time = state.lastTime
+        state.coordination.remove(schedule)
+        state.coordination.armSchedules(at: time)
+        return .unscheduled(name)
+    }
+}

@@ -1,0 +1,320 @@
+// The actions on tasks.
+
+package import Primitives
+
+enum TaskActions {
+    static let all: [any Action.Type] = [
+        AddTask.self, AddTaskBatch.self, ClaimTasks.self, HeartbeatTask.self, ReportTaskProgress.self,
+        CompleteTask.self, FailTask.self, ReleaseTask.self, CancelTask.self, RegisterWorker.self,
+        RemoveWorker.self, PutSchedule.self, DeleteSchedule.self,
+    ]
+}
+
+/// An action on tasks, workers or schedules.
+package protocol TaskAction: AuthorizedAction where Given == TaskOutcome {}
+
+extension TaskOutcome: ActionResult {
+    package static let code = ActionCode(8)
+    package var outcome: CoordinationOutcome { .task(self) }
+    package var isEmpty: Bool { if case .claimed(let tasks) = self { tasks.isEmpty } else { false } }
+
+    package var isNew: Bool {
+        switch self {
+        case .added(_, _, let isNew), .registered(_, let isNew), .scheduled(_, let isNew): isNew
+        case .addedMany(let tasks): tasks.contains(where: \.isNew)
+        default: false
+        }
+    }
+}
+
+/// Adds a task, unless its dedupe id is known.
+package struct AddTask: TaskAction {
+    package static let code = ActionCode(8, 1), needsRoom = true
+    package var task = NewTask(kind: "")
+    package init() {}
+    package init(_ task: NewTask) { self.task = task }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&task) }
+
+    package var permission: Need { Need(.write, .tasks, task.kind) }
+
+    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+        [permission] + dependencyPermissions(in: state, by: judge)
+    }
+
+    /// A dependency reveals the state of its task, so the caller must be allowed to read or write that task.
+    fileprivate func dependencyPermissions(in state: Keyspace, by judge: Judge) -> [Need] {
+        guard judge.knowsOwners else { return [] }
+        return task.after.compactMap { state.task($0)?.kind }
+            .filter { !judge.allows(permission.scoped(to: $0)) }
+            .map { Need(.read, .tasks, $0).concealed }
+    }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        if let known = state.knownTask(as: task) { return .added(known.id, known.state, isNew: false) }
+        if let refusal = state.refusal(of: [task]) { throw refusal }
+        let (delay, time) = (state.delay(of: task), state.lastTime)
+        let added = state.coordination.addTask(task, delay: delay, at: time)
+        return .added(added.id, added.state, isNew: true)
+    }
+}
+
+/// Adds all tasks of a batch, or none. They may depend on each other.
+package struct AddTaskBatch: TaskAction {
+    package static let code = ActionCode(8, 20), needsRoom = true
+    package var batch = TaskBatch()
+    package init() {}
+    package init(_ batch: TaskBatch) { self.batch = batch }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&batch) }
+
+    package var permission: Need { Need(.write, .tasks, .some) }
+
+    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+        batch.items.map { permission.scoped(to: $0.task.kind) }
+            + batch.items.flatMap { AddTask($0.task).dependencyPermissions(in: state, by: judge) }
+    }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        let new = batch.items.map(\.task).filter { state.knownTask(as: $0) == nil }
+        if let refusal = state.refusal(of: new) { throw refusal }
+        // Ids follow the order of the list, so that tasks that become ready together are claimed in it.
+        let ids = batch.items.map { _ in TaskID(state.coordination.nextNumber()) }
+        var added = [AddedTask?](repeating: nil, count: ids.count)
+        for index in batch.order {
+            let item = batch.items[index]
+            if let known = state.knownTask(as: item.task) {
+                added[index] = AddedTask(id: known.id, state: known.state, isNew: false)
+                continue
+            }
+            var task = item.task
+            let others = item.after.compactMap { added[$0]?.id }
+            task.after = Set(task.after + others).sorted()
+            let (delay, time) = (state.delay(of: task), state.lastTime)
+            let record = state.coordination.addTask(task, id: ids[index], delay: delay, at: time)
+            added[index] = AddedTask(id: record.id, state: record.state, isNew: true)
+        }
+        return .addedMany(added.compactMap { $0 })
+    }
+}
+
+/// Claims up to `maximum` ready tasks for a worker.
+package struct ClaimTasks: TaskAction {
+    package static let code = ActionCode(8, 2)
+    package var worker = "", maximum = 1
+    /// Sorted and unique. Empty means any kind.
+    package var kinds: [String] = []
+    package init() {}
+    package init(worker: String, kinds: [String], maximum: Int) {
+        (self.worker, self.kinds, self.maximum) = (worker, kinds, maximum)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f("worker", &worker, .name.needed)
+        try f.sortedNames("kinds", &kinds, maxCount: Limits.taskKinds)
+        try f("max", &maximum, .number(1...Int64(Limits.taskClaims)))
+    }
+
+    package var permission: Need { Need(.acquire, .tasks) }
+
+    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+        let needs = kinds.isEmpty ? [permission] : kinds.map { permission.scoped(to: $0) }
+        // A claim uses the capacity of a registered worker.
+        guard judge.knowsOwners, state.worker(worker) != nil else { return needs }
+        return needs + [Need(.acquire, .workers, worker)]
+    }
+
+    package func usesReserve(in _: Keyspace) -> Bool { true }
+
+    package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> TaskOutcome {
+        let time = state.lastTime
+        return .claimed(
+            state.coordination.claimTasks(for: worker, kinds: kinds, maximum: maximum, id: request, at: time))
+    }
+}
+
+/// Cancels a task that has not completed or failed.
+package struct CancelTask: TaskAction {
+    package static let code = ActionCode(8, 8)
+    package var id = TaskID(0)
+    package init() {}
+    package init(_ id: TaskID) { self.id = id }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
+
+    package var permission: Need { Need(.write, .tasks, .some) }
+
+    package func needs(in state: Keyspace, by _: Judge) -> [Need]? {
+        [permission.scoped(toTask: id, in: state)]
+    }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        guard var task = state.coordination.task(id) else { throw .task(.notFound(id)) }
+        let time = state.lastTime
+        switch task.state {
+        case .cancelled: break
+        case .completed, .failed: throw .task(.finished(id, task.state))
+        case .absent, .waiting, .ready, .claimed:
+            state.coordination.finish(&task, .cancelled, .cancelled, at: time)
+        }
+        return .cancelled(id)
+    }
+}
+
+extension Need {
+    /// This permission for the kind of a task. Unchanged for an unknown task, whose absence is no secret.
+    fileprivate func scoped(toTask id: TaskID, in state: Keyspace) -> Need {
+        state.task(id).map { scoped(to: $0.kind).concealed } ?? self
+    }
+}
+
+// MARK: - Actions of a claim's holder
+
+/// An action that only the holder of a task's current claim may perform.
+package protocol ClaimedTaskAction: TaskAction {
+    var id: TaskID { get set }
+    /// The claim's fencing token.
+    var token: UInt64 { get set }
+}
+
+extension ClaimedTaskAction {
+    package var permission: Need { Need(.acquire, .tasks, .some) }
+
+    package func needs(in state: Keyspace, by _: Judge) -> [Need]? {
+        [permission.scoped(toTask: id, in: state)]
+    }
+
+    fileprivate mutating func claimFields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id)
+        try f("token", &token)
+    }
+
+    /// Returns the task if `token` is that of its current claim.
+    fileprivate func claimedTask(in state: Keyspace) throws(Refusal) -> TaskRecord {
+        guard let task = state.coordination.task(id) else { throw .task(.notFound(id)) }
+        guard case .claimed(let claim) = task.standing else { throw .task(.notHolder(id, token: token)) }
+        if isPlanted(.oldClaimCounts), claim.token > token { return task }
+        guard claim.token == token else { throw .task(.notHolder(id, token: token)) }
+        return task
+    }
+
+    /// Whether this claim has already ended the task in this way: a client retries after a lost response.
+    fileprivate func hasEndedTask(as end: TaskRecord.Standing, in state: Keyspace) -> Bool {
+        state.coordination.task(id).map { $0.standing == end && $0.lastToken == token } ?? false
+    }
+}
+
+/// Restarts the timeout of a claim.
+package struct HeartbeatTask: ClaimedTaskAction {
+    package static let code = ActionCode(8, 3)
+    package var id = TaskID(0), token: UInt64 = 0
+    package init() {}
+    package init(_ id: TaskID, token: UInt64) { (self.id, self.token) = (id, token) }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        var task = try claimedTask(in: state)
+        let time = state.lastTime
+        return .kept(id, deadline: state.coordination.prolong(&task, at: time) ?? time)
+    }
+}
+
+/// Stores a progress report and restarts the timeout of the claim.
+package struct ReportTaskProgress: ClaimedTaskAction {
+    package static let code = ActionCode(8, 4)
+    package var id = TaskID(0), token: UInt64 = 0, progress: [UInt8] = []
+    package init() {}
+    package init(_ id: TaskID, token: UInt64, _ progress: [UInt8]) {
+        (self.id, self.token, self.progress) = (id, token, progress)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try claimFields(&f)
+        try f("progress", &progress, .bytes(0...Limits.taskNoteBytes))
+    }
+
+    package func usesReserve(in _: Keyspace) -> Bool { true }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        var task = try claimedTask(in: state)
+        let time = state.lastTime
+        state.coordination.set(.progress, of: &task, progress)
+        return .kept(id, deadline: state.coordination.prolong(&task, at: time) ?? time)
+    }
+}
+
+/// Completes a task with a result.
+package struct CompleteTask: ClaimedTaskAction {
+    package static let code = ActionCode(8, 5)
+    package var id = TaskID(0), token: UInt64 = 0, result: [UInt8] = []
+    package init() {}
+    package init(_ id: TaskID, token: UInt64, result: [UInt8]) {
+        (self.id, self.token, self.result) = (id, token, result)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try claimFields(&f)
+        try f("result", &result, .bytes(0...Limits.taskResultBytes))
+    }
+
+    /// With a cache budget, a new result evicts an old one.
+    package func usesReserve(in state: Keyspace) -> Bool {
+        !state.coordination.budget.isSet && !result.isEmpty
+    }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        if hasEndedTask(as: .completed, in: state) { return .completed(id) }
+        var task = try claimedTask(in: state)
+        let time = state.lastTime
+        state.coordination.set(.result, of: &task, result)
+        state.coordination.set(.reason, of: &task, [])
+        state.coordination.finish(&task, .completed, .completed, at: time)
+        if isPlanted(.completedTaskReturns) {
+            _ = state.coordination.arm(.task(.claim(id.number)), milliseconds: task.timeout)
+        }
+        return .completed(id)
+    }
+}
+
+/// Fails the current attempt. The task is retried unless the failure is final or no attempts are left.
+package struct FailTask: ClaimedTaskAction {
+    package static let code = ActionCode(8, 6)
+    package var id = TaskID(0), token: UInt64 = 0, reason: [UInt8] = [], isFinal = false
+    package init() {}
+    package init(_ id: TaskID, token: UInt64, reason: [UInt8], isFinal: Bool) {
+        (self.id, self.token, self.reason, self.isFinal) = (id, token, reason, isFinal)
+    }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        try claimFields(&f)
+        try f("reason", &reason, .bytes(0...Limits.taskNoteBytes))
+        try f("final", &isFinal)
+    }
+
+    package func usesReserve(in _: Keyspace) -> Bool { !reason.isEmpty }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        if hasEndedTask(as: .failed(.reported), in: state) { return .failed(id, retryAfter: nil) }
+        var task = try claimedTask(in: state)
+        let time = state.lastTime
+        state.coordination.set(.reason, of: &task, reason)
+        return .failed(id, retryAfter: state.coordination.fail(&task, isFinal: isFinal, at: time))
+    }
+}
+
+/// Gives up a claim without counting the attempt.
+package struct ReleaseTask: ClaimedTaskAction {
+    package static let code = ActionCode(8, 7)
+    package var id = TaskID(0), token: UInt64 = 0
+    package init() {}
+    package init(_ id: TaskID, token: UInt64) { (self.id, self.token) = (id, token) }
+
+    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+
+    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+        var task = try claimedTask(in: state)
+        state.coordination.undoClaim(of: &task, .released)
+        return .released(id)
+    }
+}
