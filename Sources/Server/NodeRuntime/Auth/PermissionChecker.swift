@@ -131,9 +131,9 @@ final class PermissionChecker: LoopComponent {
     /// Why the node may not end a hold by this command for its client; nil if it may. It goes by the
     /// permissions at the request's start, so that a lease is still revoked when its holder's token expires.
     func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRefusal? {
-        guard case .lease(.revoke(let id)) = command, let authorizer = leaseCaller(on: handle)?.known.judge
+        guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.known.judge
         else { return nil }
-        return authorizer.refusal(of: core.node.replica.keyspace.needsToEnd(lease: id, by: authorizer))
+        return action.value.needs(in: core.node.replica.keyspace, by: authorizer).flatMap(authorizer.refusal)
     }
 
     /// Called before the first turn, while the state is what the data directory holds.

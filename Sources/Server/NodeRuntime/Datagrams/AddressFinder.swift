@@ -88,7 +88,8 @@ private struct Seeker: ~Copyable {
             // What was found once stays good while the name server is away.
             if !found.isEmpty, names != known, report(peer, place, found) { known = names }
             // Numbers stay what they are.
-            if known == [place] || isPlanted(.keepsFirstAddress) { return }
+            if known == [place] { return }
+            if isPlanted(.keepsFirstAddress) { return }
             let next = Clock.now() + Self.pause
             let isWell = !found.isEmpty && took < NameFigures.slow
             let renewal = isWell ? Self.renewal : Self.renewalInTrouble

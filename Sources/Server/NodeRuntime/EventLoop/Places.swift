@@ -47,7 +47,8 @@ func makeServer(
     return try HTTPServer(
         listeningOn: configuration.listen, limits: limits, maxConnections: places.ofClients,
         reserve: .init(places: Places.ofPeers) {
-            $0.path.starts(with: "/peer/".utf8) && !isPlanted(.peersHaveNoPlaces)
+            if isPlanted(.peersHaveNoPlaces) { return false }
+            return $0.path.starts(with: "/peer/".utf8)
         },
         name: "parley/\(parleyVersion)", handshakes: handshakes, admission: gate.admit)
 }

@@ -102,7 +102,8 @@ final class ShutdownCoordinator: LoopComponent {
             http.finishConnections()
         } else if drain.endsAt == .never, http.isQuiet || now >= drain.leavesAt {
             self.drain?.endsAt = now + Drain.handshake
-            if !isPlanted(.stopResetsClients) { http.dropNewConnections() }
+            if isPlanted(.stopResetsClients) { return }
+            http.dropNewConnections()
         }
     }
 

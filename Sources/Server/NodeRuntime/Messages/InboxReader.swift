@@ -145,7 +145,7 @@ final class InboxReader: EnvironmentAccess {
         inboxes.beginTaking(numbers, from: name)
         let token = core.pending.insert(.taking(.init(inbox: name, numbers: numbers, client: client)))
         submitter.submit(
-            .coordinate(.participant(.take(inbox: name, numbers))), token: token,
+            .act(AcknowledgeInbox(inbox: name, numbers)), token: token,
             id: core.nextRequestID(), deadline: now + (client?.plan.freshness.timeout ?? .seconds(5)),
             on: client?.handle)
     }

@@ -44,6 +44,8 @@ final class StatusReporter: EnvironmentAccess {
 
     func status() -> NodeStatus {
         let copies = lagTracker.refresh()
+        var laggingNodes = lagTracker.laggingNodes
+        if isPlanted(.behindPassesForWell) { laggingNodes = [] }
         var status = NodeView(
             node: core.node, configuration: configuration, roster: roster, leaderHint: core.leaderHint,
             now: now,
@@ -51,7 +53,7 @@ final class StatusReporter: EnvironmentAccess {
             missingVote: core.missingVote,
             isRemoved: core.node.isRemoved,
             shortage: resources.shortage, copies: copies,
-            late: isPlanted(.behindPassesForWell) ? [] : lagTracker.laggingNodes
+            late: laggingNodes
         ).status(
             leaderSince: core.leaderSince, startedAt: environment.startedAt, logBytes: metrics.logBytes,
             inboxDepth: inboxes[configuration.name].messages.count,

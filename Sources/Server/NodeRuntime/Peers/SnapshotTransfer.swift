@@ -91,7 +91,8 @@ final class SnapshotTransfer: EnvironmentAccess {
     /// So many more parts wait for the checkpoints' thread, or fewer. While it writes one, the next may come.
     func adjustQueuedParts(_ change: Int) {
         queuedParts += change
-        let isBehind = queuedParts > 1 && !isPlanted(.fetchOutrunsDisk)
+        var isBehind = queuedParts > 1
+        if isPlanted(.fetchOutrunsDisk) { isBehind = false }
         guard let id = core.node.paceFetch(isDiskBehind: isBehind, at: now) else { return }
         // Should this be lost, the fetch is given up in time.
         _ = peerChannel.post(.continueFetch(id: id))

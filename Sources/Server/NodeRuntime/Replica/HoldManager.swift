@@ -65,7 +65,7 @@ final class HoldManager: LoopComponent {
         guard let options = plan.hold else { return }
         let isHeld = submitter.isHeld(by: request)
         let end: CoordinationCommand? =
-            !options.endsAtOnce ? nil : isHeld ? .abandon(request) : .lease(.revoke(id: lease.id))
+            !options.endsAtOnce ? nil : isHeld ? .abandon(request) : .act(AnyAction(RevokeLease(id: lease.id)))
         if let end, let denial = permissions.denial(ofEnd: end, on: handle) {
             return responder.send(
                 handle,
@@ -99,15 +99,15 @@ final class HoldManager: LoopComponent {
                     "lease '\(hold.lease)' could not be renewed in time: it may have expired")
                 continue
             }
-            if hold.renewAt <= now, transport.silence(of: handle) > LongPollManager.maxSilence,
-                !isPlanted(.renewsForVanished)
-            {
+            var isSilent = hold.renewAt <= now && transport.silence(of: handle) > LongPollManager.maxSilence
+            if isPlanted(.renewsForVanished) { isSilent = false }
+            if isSilent {
                 // What is held must not outlast a client that has vanished by more than its time to live.
                 hold.renewAt = now + min(Self.renewalInterval(hold.timeToLive), .seconds(1))
             } else if hold.renewAt <= now {
                 let token = core.pending.insert(.renewal(handle, since: now))
                 submitter.submit(
-                    .coordinate(.lease(.renew(id: hold.lease, timeToLive: nil))), token: token,
+                    .act(RenewLease(id: hold.lease, timeToLive: nil)), token: token,
                     id: core.nextRequestID(), deadline: hold.isSafeUntil, on: nil)
                 hold.renewAt = now + Self.renewalInterval(hold.timeToLive)
             }

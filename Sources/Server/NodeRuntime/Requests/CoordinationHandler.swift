@@ -102,7 +102,7 @@ final class CoordinationHandler: EnvironmentAccess {
             return
         }
         guard plan.hold?.endsAtOnce == true, let lease = holds.heldLease(outcome) else { return }
-        submitter.submitInternal(.lease(.revoke(id: lease.id)))
+        submitter.submitInternal(.act(AnyAction(RevokeLease(id: lease.id))))
     }
 
     /// A client waits for the end of a request that waits in the state: its own, or the one that it repeats.

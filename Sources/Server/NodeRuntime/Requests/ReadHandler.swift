@@ -107,8 +107,8 @@ final class ReadHandler: LoopComponent {
         case .linearizable: return .later
         case .stale(let maxLag, let orLinearizable):
             guard let maxLag, core.node.replica.raft.role != .leader else { return .now }
-            let current =
-                core.node.replica.currentAsOf ?? (isPlanted(.oldCopyIsFresh) ? environment.startedAt : nil)
+            var current = core.node.replica.currentAsOf
+            if isPlanted(.oldCopyIsFresh), current == nil { current = environment.startedAt }
             if let current, now - current <= maxLag { return .now }
             if orLinearizable { return .later }
             let reason = "no leader has confirmed this node's copy since its start: nobody knows its age"
