@@ -66,7 +66,7 @@ extension RouteEntry {
             names.add(.onDisconnect)
         }
         let shared = isFenced ? Parameter.fenced : Parameter.routing
-        return RouteEntry(name, method, pattern, demand, names.parameters + shared) {
+        var entry = RouteEntry(name, method, pattern, demand, names.parameters + shared) {
             api, asked throws(Problem) in
             var fields = try AskedFields(asked, pattern, source, api)
             var said = A()
@@ -74,6 +74,8 @@ extension RouteEntry {
             try fields.finish()
             return .write(try plan(said, method, asked, api, mayHold: mayHold, told: told))
         }
+        if source == .parameters { entry.queryType = A.self }
+        return entry
     }
 
     /// A request that carries out an action, which `read` makes of it.

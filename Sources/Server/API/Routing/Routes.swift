@@ -2,7 +2,7 @@
 // label, and the comparison with the OpenAPI document.
 
 public import HTTP
-import Store
+package import Store
 
 /// A line of the route table by its place in it.
 public struct RoutePlace: Hashable, Sendable {
@@ -66,6 +66,8 @@ public struct RouteEntry: Sendable {
     /// Which route it is, if `planning` does not say what is done.
     let id: RouteID?
     let planning: Planning?
+    /// The type that the query is parsed into, if any. Its fields give the OpenAPI parameter schemas.
+    package var queryType: (any Fielded.Type)?
 
     init(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand,

@@ -1,0 +1,138 @@
+// The type, limits and default of a parameter, and how OpenAPI shows them.
+
+import JSON
+import Store
+
+struct ParameterSchema: Equatable {
+    enum Kind: Equatable {
+        /// May be given without a value.
+        case flag
+        /// A flag that earlier releases of the document typed as a boolean.
+        case boolean
+        case integer(ClosedRange<Int64>)
+        /// A revision, or 0 for the beginning of history.
+        case revision
+        case text(bytes: ClosedRange<Int>?)
+        case pattern(String)
+        case choice([String])
+        case instant
+        /// In milliseconds. Values outside the range are rejected.
+        case duration(ClosedRange<Int64>)
+        /// In milliseconds. Longer values are reduced to the maximum.
+        case cappedDuration(ClosedRange<Int64>)
+    }
+
+    enum Presence {
+        case optional, required
+        /// Required by the server, but published as optional. Declaring it would break generated clients.
+        case requiredButUndeclared
+    }
+
+    var kind: Kind
+    var presence = Presence.optional
+    var defaultValue: String?
+
+    init(_ kind: Kind, _ presence: Presence = .optional, default defaultValue: String? = nil) {
+        (self.kind, self.presence, self.defaultValue) = (kind, presence, defaultValue)
+    }
+
+    var json: JSONValue {
+        switch kind {
+        case .flag: .reference("schemas", "Flag")
+        case .boolean: .compact(["type": .string("boolean")])
+        case .integer(let range):
+            .compact([
+                "type": .string("integer"), "format": range.lowerBound == .min ? .string("int64") : nil,
+                "minimum": range.lowerBound == .min ? nil : .integer(range.lowerBound),
+                "maximum": range.upperBound == .max ? nil : .integer(range.upperBound),
+            ])
+        case .revision: .reference("schemas", "Revision")
+        case .text(let bytes):
+            .compact([
+                "type": .string("string"),
+                "minLength": bytes.flatMap { $0.lowerBound > 0 ? .integer(Int64($0.lowerBound)) : nil },
+                "maxLength": bytes.flatMap { $0.upperBound < .max ? .integer(Int64($0.upperBound)) : nil },
+            ])
+        case .pattern(let pattern): .compact(["type": .string("string"), "pattern": .string(pattern)])
+        case .choice(let words): .compact(["type": .string("string"), "enum": .strings(words)])
+        case .instant: .compact(["type": .string("string"), "format": .string("date-time")])
+        case .duration, .cappedDuration: .reference("schemas", "Duration")
+        }
+    }
+
+    /// Sentences for the description. The default is not put in the schema, because generated clients would
+    /// then always send it, and many parameters exclude each other.
+    var notes: [String] {
+        var notes: [String] = presence == .requiredButUndeclared ? ["Required."] : []
+        switch kind {
+        case .duration(let range):
+            notes.append("From \(Self.format(range.lowerBound)) to \(Self.format(range.upperBound)).")
+        case .cappedDuration(let range):
+            if range.lowerBound > 1 { notes.append("At least \(Self.format(range.lowerBound)).") }
+            if range.upperBound < .max { notes.append("Capped at \(Self.format(range.upperBound)).") }
+        default: break
+        }
+        return notes + (defaultValue.map { ["Default: \($0)."] } ?? [])
+    }
+
+    var isDuration: Bool {
+        switch kind {
+        case .duration, .cappedDuration: true
+        default: false
+        }
+    }
+
+    /// Formats a duration in the largest unit that divides it.
+    static func format(_ milliseconds: Int64) -> String {
+        if milliseconds == 0 { return "0s" }
+        let units: [(name: String, size: Int64)] = [
+            ("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000),
+        ]
+        let unit = units.first { milliseconds % $0.size == 0 } ?? ("ms", 1)
+        return "\(milliseconds / unit.size)\(unit.name)"
+    }
+}
+
+/// Derives schemas from the fields of an action, by the same rules with which the server parses them.
+struct FieldSchemas: Fields {
+    typealias Failure = Never
+
+    private(set) var schemas: [String: ParameterSchema] = [:]
+
+    init(of type: any Fielded.Type) {
+        var blank = type.init()
+        blank.fields(&self)
+    }
+
+    mutating func callAsFunction<Value: FieldValue>(
+        _ name: String, _ value: inout Value, _ rule: Rule, _: String
+    ) {
+        let kind: ParameterSchema.Kind =
+            switch (Value.shape, rule.kind) {
+            case (_, .span(let range)): .duration(rule.asked ?? range)
+            case (.number, .number(let range)): .integer(range)
+            case (.number, _): .integer(0...Int64.max)
+            case (.flag, _): .flag
+            case (.time, _): .instant
+            case (_, .name): .text(bytes: 1...Store.Limits.nameBytes)
+            case (_, .lease): .text(bytes: 1...Store.Limits.leaseIDBytes)
+            case (_, .bytes(let range)): .text(bytes: range)
+            default: Value.words.isEmpty ? .text(bytes: nil) : .choice(Value.words)
+            }
+        var schema = ParameterSchema(kind, rule.isNeeded ? .required : .optional)
+        // An initial value outside the rule means "not given".
+        if !rule.isNeeded, rule.allows(value.shown) {
+            switch value.shown {
+            case .number(let number):
+                schema.defaultValue = schema.isDuration ? ParameterSchema.format(number) : "\(number)"
+            case .text(let text) where !text.isEmpty: schema.defaultValue = text
+            default: break
+            }
+        }
+        schemas[name] = schema
+    }
+
+    func list(_: String, _: inout [some Fielded]) {}
+    func hidden(_: inout some Coded) {}
+    func check(_: Bool, _: String, _: String) {}
+}
