@@ -1,55 +1,55 @@
 public import Primitives
 
-/// Whether this machine's clock may be believed: it is compared with what most of the cluster's clocks agree
-/// on, and corrected as long as it is far from that.
+/// Checks this machine's wall clock against the time that a majority of the cluster's clocks agree on, and
+/// corrects it while it is too far off.
 ///
-/// So the times of revisions, and hybrid times, stay right to a second on a node whose clock was set to next
-/// year, as long as most of the nodes' clocks are right (Marzullo; Lamport and Melliar-Smith, "Synchronizing
-/// clocks in the presence of faults", 1985). Two clocks that differ can't tell which of them is wrong. But if
-/// they agreed before, the one that was set is: so what was agreed on last is kept for an hour.
+/// Revision timestamps and hybrid times therefore stay accurate to a second even on a node whose clock was
+/// set to next year, as long as a majority of the clocks are right (Marzullo; Lamport and Melliar-Smith,
+/// "Synchronizing clocks in the presence of faults", 1985). Two clocks that differ can't determine which one
+/// is wrong. If they agreed earlier, however, the one that was stepped is wrong, so the last agreed time is
+/// remembered for an hour.
 public struct ClockGuard: Sendable {
-    /// A clock further from the agreement than this is wrong, in microseconds.
+    /// The offset from the agreed time above which the clock is considered wrong, in microseconds.
     public static let bound: Int64 = 1_000_000
-    /// And right again when it is nearer than this.
+    /// The offset below which a wrong clock is trusted again, in microseconds.
     static let nearness: Int64 = 500_000
-    /// A clock that moved so much against the monotonic clock since it was read last was set.
+    /// A jump of this size relative to the monotonic clock means that the wall clock was stepped.
     static let step: Int64 = 250_000
-    /// How often it is judged, at least, as long as it is read.
+    /// The maximum time between checks while the clock is being read.
     static let interval = Instant.Span.milliseconds(500)
-    /// For so long it is remembered what most clocks agreed on.
+    /// How long the last agreed time is remembered.
     static let memory = Instant.Span.seconds(3_600)
 
-    /// What is to be added to this machine's clock, in microseconds: 0 as long as it is believed.
+    /// The correction to add to this machine's clock, in microseconds. It is 0 while the clock is trusted.
     public private(set) var correction: Int64 = 0
     private var judged = Instant.zero
     private var origin: Int64 = 0
-    /// What most clocks agreed on last, less the monotonic clock, and when.
+    /// The last agreed time minus the monotonic clock, and when it was recorded.
     private var agreed: (origin: Int64, at: Instant)?
 
-    /// Believes the clock until it hears otherwise.
+    /// Creates a guard that initially trusts the clock.
     public init() {}
 
-    /// Whether most clocks agree, or did within the last hour: if not, nobody knows whether this one is
-    /// right.
+    /// Whether a majority of clocks agree, or did within the last hour. If not, this clock is unverified.
     public var isConfirmed: Bool { agreed != nil }
 
-    /// Whether the clock is wrong.
+    /// Whether the clock is being corrected.
     public var isWrong: Bool { correction != 0 }
 
-    /// Whether it is time for ``judge(_:at:clock:)``: often enough, and at once when the clock was set.
-    /// `clock` is this machine's, in microseconds since 1970.
+    /// Returns whether ``check(_:at:clock:)`` is due: periodically, and immediately after the clock was
+    /// stepped. `clock` is this machine's wall-clock time in microseconds since 1970.
     public func isDue(at now: Instant, clock: Int64) -> Bool {
         now - judged >= Self.interval || abs(clock - now.nanoseconds / 1_000 - origin) > Self.step
     }
 
-    /// Takes over what most clocks agree on. Answers why this machine's clock is not believed any more, or is
-    /// believed again; nil if nothing has changed.
+    /// Updates the correction from the majority's agreed time. Returns the reason why the clock lost or
+    /// regained trust, or nil if that did not change.
     public mutating func judge(_ agreement: ClockAgreement?, at now: Instant, clock: Int64) -> ClockCause? {
         judged = now
         origin = clock - now.nanoseconds / 1_000
         let wasWrong = isWrong
         if let last = agreed, agreement == nil, now - last.at > Self.memory { agreed = nil }
-        // Else there is nobody to say that it is wrong.
+        // Without an agreed time there is no evidence that the clock is wrong.
         guard let interval = agreement?.interval ?? agreed.map({ OffsetInterval(at: $0.origin - origin) })
         else {
             correction = 0

@@ -1,39 +1,38 @@
-// Who asks whom for the time, and what is asked and answered: datagrams that may be lost.
+// The protocol that measures the peers' clock offsets over unreliable datagrams.
 
 public import Primitives
 
-/// Asks one peer after the other for the time of its clock. What is asked in a second does not grow with the
-/// number of peers.
+/// Probes the peers' clocks in round-robin order. The probe rate does not grow with the number of peers.
 ///
-/// A question is the byte 1 and a number (8 bytes); an answer is the byte 2, the number, the clock in
-/// microseconds since 1970 (8 bytes, signed), and the row of what the answering node knows of the others'
-/// clocks: how many, and for each the node, its offset and how far that can be wrong, as varints.
+/// A request is the byte 1 and a nonce (8 bytes). A response is the byte 2, the nonce, the time in
+/// microseconds since 1970 (8 bytes, signed), and the responder's row of measured offsets: a count, then the
+/// node, offset and error bound of each entry, as varints.
 public struct ClockProbes: Sendable {
-    /// How long after one question the next one leaves.
+    /// The interval between probes.
     public static let interval = Instant.Span.milliseconds(500)
-    /// The same as long as the node knows few clocks, since it may have to lead soon, and for how many
-    /// questions.
+    /// The shorter interval used while some peers' offsets are unknown, since the node may have to lead soon,
+    /// and the number of probes for which it applies.
     static let firstInterval = Instant.Span.milliseconds(50), firstQuestions: UInt64 = 100
-    /// How many peers a row names.
+    /// The maximum number of peers in a row.
     static let longestRow = 64
-    /// Questions whose answers are awaited.
+    /// The maximum number of outstanding probes.
     static let mostAsked = 32
 
-    /// One node's view of another one's clock: the other one's less its own, in microseconds.
+    /// One node's estimate of a peer's clock offset: the peer's time minus its own, in microseconds.
     public struct Entry: Sendable, Equatable {
-        /// The other node.
+        /// The peer.
         public var node: NodeID
-        /// How far its clock is ahead, and by how much that may be wrong.
+        /// How far the peer's clock is ahead, and the error bound of that estimate.
         public var estimate, error: Int64
     }
 
-    /// What was found so far.
+    /// The offsets measured so far.
     public private(set) var offsets = PeerOffsets()
-    /// What the peers have found, and when they said so.
+    /// The offsets that each peer has reported, and when the report arrived.
     public private(set) var rows: [NodeID: (entries: [Entry], heard: Instant)] = [:]
-    /// Questions sent, answers taken over, and what was neither a question nor an answer to one of ours.
+    /// The number of probes sent, responses accepted, and invalid or unexpected messages.
     public private(set) var asked: UInt64 = 0, answered: UInt64 = 0, refused: UInt64 = 0
-    /// When the next question is due.
+    /// When the next probe is due.
     public private(set) var deadline: Instant
 
     private var peers: [NodeID]
@@ -41,22 +40,22 @@ public struct ClockProbes: Sendable {
     private var random: SeededGenerator
     private var waiting: [(number: UInt64, peer: NodeID, asked: Instant)] = []
 
-    /// Will ask these peers, the first one at once.
+    /// Creates a prober for these peers. The first probe is due immediately.
     public init(peers: [NodeID], seed: UInt64, at now: Instant) {
         self.peers = peers
         random = SeededGenerator(seed: seed)
         deadline = peers.isEmpty ? .never : now
     }
 
-    /// Asks these from now on.
+    /// Replaces the set of peers to probe.
     public mutating func ask(_ peers: [NodeID], at now: Instant) {
         self.peers = peers
         rows = rows.filter { peers.contains($0.key) }
         deadline = peers.isEmpty ? .never : now
     }
 
-    /// The next question if one is due, and whom to ask. The numbers can't be guessed by who does not hear
-    /// the questions.
+    /// Returns the next probe and its target if one is due. The nonce can't be guessed without observing the
+    /// probes.
     public mutating func wake(at now: Instant) -> (peer: NodeID, payload: [UInt8])? {
         guard deadline <= now, !peers.isEmpty else { return nil }
         let isNew = offsets.count < peers.count && asked < Self.firstQuestions
@@ -73,8 +72,8 @@ public struct ClockProbes: Sendable {
         return (peer, writer.take())
     }
 
-    /// Takes a question, which it answers, or an answer. `clock` is this machine's, in microseconds since
-    /// 1970.
+    /// Handles a request or a response, and returns the reply to a request. `clock` is this machine's
+    /// wall-clock time in microseconds since 1970.
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, clock: Int64
     ) -> [UInt8]? {
@@ -124,7 +123,7 @@ public struct ClockProbes: Sendable {
             entries.append(Entry(node: node, estimate: estimate, error: error))
         }
         try reader.expectEnd()
-        // Two thousand years on either side: nothing overflows from here on.
+        // Limit the time to about 2,000 years from the epoch, so that later arithmetic can't overflow.
         guard abs(clock / 1_000_000) < 63_000_000_000,
             let place = waiting.firstIndex(where: { $0.number == number && $0.peer == peer })
         else {
@@ -137,7 +136,7 @@ public struct ClockProbes: Sendable {
         answered += 1
     }
 
-    /// What this node knows of the others' clocks, its own showing `clock`.
+    /// Returns this node's estimates of its peers' offsets, given its own wall-clock time `clock`.
     public func row(at now: Instant, clock: Int64) -> [Entry] {
         var row: [Entry] = []
         for peer in peers.prefix(Self.longestRow) {
@@ -147,7 +146,7 @@ public struct ClockProbes: Sendable {
         return row
     }
 
-    /// What most of the clocks agree on, this machine's among them.
+    /// Returns the time that a majority of the clocks agree on, counting this machine's.
     public func agreement(at now: Instant, clock: Int64) -> ClockAgreement? {
         let known = peers.compactMap { offsets.offset(of: $0, at: now, wall: clock) }
         return ClockAgreement(of: known, clocks: peers.count + 1)

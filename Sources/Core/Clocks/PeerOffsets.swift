@@ -1,14 +1,14 @@
-// How far the peers' clocks are from this machine's: round trips bound it, and Marzullo's algorithm says what
-// most of the clocks agree on.
+// Estimates the peers' clock offsets. Round trips bound each offset, and Marzullo's algorithm finds the time
+// that a majority agrees on.
 
 public import Primitives
 
-/// Between which bounds the difference of two clocks is, in microseconds: a peer's clock less this machine's.
+/// The bounds of a clock offset (a peer's time minus this machine's), in microseconds.
 public struct OffsetInterval: Sendable, Equatable {
-    /// The least and the greatest difference that are possible.
+    /// The smallest and largest possible offset.
     public var least, most: Int64
 
-    /// Makes the interval; `least` must not be above `most`.
+    /// Creates an interval. `lowerBound` must not exceed `upperBound`.
     public init(least: Int64, most: Int64) {
         precondition(least <= most)
         self.least = least
@@ -17,9 +17,9 @@ public struct OffsetInterval: Sendable, Equatable {
 
     init(at offset: Int64) { (least, most) = (offset, offset) }
 
-    /// The best estimate: the middle.
+    /// The best estimate, which is the midpoint.
     public var estimate: Int64 { least + (most - least) / 2 }
-    /// How far the difference can be from ``estimate``.
+    /// The maximum error of ``estimate``.
     public var error: Int64 { (most - least + 1) / 2 }
 
     func widened(by margin: Int64) -> OffsetInterval {
@@ -27,49 +27,49 @@ public struct OffsetInterval: Sendable, Equatable {
     }
 }
 
-/// What one exchange of times tells: a peer's clock was read somewhere between the question and the answer
+/// One clock probe round trip. The peer read its clock at some point between the request and the response
 /// (Cristian, "Probabilistic clock synchronization", 1989).
 public struct ClockExchange: Sendable {
-    /// When the question left and when the answer came, on this machine's monotonic clock.
+    /// When the request was sent and the response received, on this machine's monotonic clock.
     public var asked, answered: Instant
-    /// What the peer's clock showed in between, in microseconds since 1970.
+    /// The time that the peer reported, in microseconds since 1970.
     public var peerClock: Int64
 
-    /// Makes an exchange.
+    /// Creates an exchange.
     public init(asked: Instant, answered: Instant, peerClock: Int64) {
         self.asked = asked
         self.answered = answered
         self.peerClock = peerClock
     }
 
-    /// How long it took.
+    /// The round-trip time.
     public var roundTrip: Instant.Span { answered - asked }
 }
 
-/// The differences between the peers' clocks and this machine's, from the exchanges of the last minutes.
+/// The peers' clock offsets, estimated from the exchanges of the last few minutes.
 ///
-/// Exchanges are kept on the scale of the monotonic clock, so a step of this machine's own clock moves all
-/// differences at once and spoils none of them.
+/// Exchanges are stored relative to the monotonic clock, so a step of this machine's wall clock shifts all
+/// offsets equally and invalidates none of them.
 public struct PeerOffsets: Sendable {
-    /// Exchanges that are kept for each peer.
+    /// The number of exchanges kept per peer.
     static let kept = 8
-    /// After so long an exchange tells nothing any more.
+    /// The age after which an exchange is ignored.
     static let longest = Instant.Span.seconds(300)
-    /// An exchange that took longer tells too little to keep.
+    /// Exchanges with a longer round trip are too imprecise to keep.
     static let slowest = Instant.Span.seconds(5)
-    /// By how much two clocks drift apart at most, in parts per million: two quartz clocks of 100 each.
+    /// The maximum relative drift of two clocks, in parts per million: 100 for each quartz oscillator.
     static let drift: Int64 = 200
 
     private var exchanges: [NodeID: [ClockExchange]] = [:]
 
-    /// Knows nothing yet.
+    /// Creates an empty set of offsets.
     public init() {}
 
-    /// Of how many peers something is known, or was.
+    /// The number of peers with a recorded exchange, including outdated ones.
     var count: Int { exchanges.count }
 
-    /// Takes over what an exchange tells. What a peer's earlier exchanges tell is dropped if it contradicts:
-    /// then its clock was set.
+    /// Records an exchange. Earlier exchanges that contradict it are dropped, because the peer's clock must
+    /// have been stepped.
     public mutating func note(_ exchange: ClockExchange, with peer: NodeID) {
         guard exchange.roundTrip >= .zero, exchange.roundTrip <= Self.slowest else { return }
         let new = Self.interval(of: exchange, at: exchange.answered)
@@ -83,13 +83,13 @@ public struct PeerOffsets: Sendable {
         exchanges[peer] = known
     }
 
-    /// A peer's clock less this machine's, which shows `wall`, in microseconds since 1970. Nil if nothing was
-    /// heard for five minutes.
+    /// Returns a peer's time minus this machine's wall-clock time `wall` (microseconds since 1970), or nil if
+    /// there was no exchange in the last five minutes.
     public func offset(of peer: NodeID, at now: Instant, wall: Int64) -> OffsetInterval? {
         var best: OffsetInterval?
         for exchange in exchanges[peer] ?? [] where now - exchange.answered <= Self.longest {
             let interval = Self.interval(of: exchange, at: now)
-            // Each of them is true, so the truth is where they overlap.
+            // Every interval contains the true offset, so intersect them.
             best =
                 best.map {
                     let least = max($0.least, interval.least)
@@ -100,7 +100,7 @@ public struct PeerOffsets: Sendable {
         return best.map { OffsetInterval(least: $0.least - origin, most: $0.most - origin) }
     }
 
-    /// How long the shortest of a peer's exchanges took, and how long ago the last one was.
+    /// Returns the shortest round-trip time to a peer and the age of the latest exchange.
     public func latest(of peer: NodeID, at now: Instant) -> (roundTrip: Instant.Span, age: Instant.Span)? {
         guard let known = exchanges[peer], let last = known.last,
             let shortest = known.map(\.roundTrip).min()
@@ -108,9 +108,9 @@ public struct PeerOffsets: Sendable {
         return (shortest, now - last.answered)
     }
 
-    /// The peer's clock less the monotonic clock.
+    /// Returns the bounds of the peer's time minus the local monotonic clock.
     private static func interval(of exchange: ClockExchange, at now: Instant) -> OffsetInterval {
-        // The peer's clock may have been rounded down by a microsecond, and the instants are.
+        // Allow one microsecond for rounding in the peer's time and in the instants.
         let least = exchange.peerClock - exchange.answered.nanoseconds / 1_000 - 1
         let most = exchange.peerClock - exchange.asked.nanoseconds / 1_000 + 1
         let age = max(0, (now - exchange.answered).microseconds)
@@ -118,21 +118,22 @@ public struct PeerOffsets: Sendable {
     }
 }
 
-/// What most of a set of clocks agree on (Marzullo, "Maintaining the time in a distributed system", 1984).
+/// The time that a majority of clocks agree on (Marzullo, "Maintaining the time in a distributed system",
+/// 1984).
 public struct ClockAgreement: Sendable, Equatable {
-    /// Where the time is that they agree on, less this machine's clock, in microseconds.
+    /// The bounds of the agreed time minus this machine's time, in microseconds.
     public var interval: OffsetInterval
-    /// How many of the clocks agree.
+    /// The number of clocks that agree.
     public var agreeing: Int
-    /// How many there are, those that nothing is known of among them.
+    /// The total number of clocks, including those with an unknown offset.
     public var clocks: Int
-    /// How far each clock has to be taken for wrong before most of them agree, in microseconds, rounded up to
-    /// a power of two: 0 if they agree as they are.
+    /// The margin by which each clock's interval had to be widened for a majority to agree, in microseconds,
+    /// rounded up to a power of two. It is 0 if no margin was needed.
     public var disagreement: Int64
 
-    /// The smallest interval that a majority of `clocks` clocks agrees on, this machine's own among them.
-    /// `offsets` are those of the peers that are known. Nil if no majority is known, or agrees within ten
-    /// seconds.
+    /// Finds the smallest interval that a majority of `clocks` clocks agree on, counting this machine's.
+    /// `offsets` holds the known peer offsets. Returns nil if too few are known, or no majority agrees within
+    /// ten seconds.
     public init?(of offsets: [OffsetInterval], clocks: Int) {
         var majority = clocks / 2 + 1
         if isPlanted(.oneClockIsAMajority) { majority = 1 }
@@ -157,10 +158,11 @@ public struct ClockAgreement: Sendable, Equatable {
         self.disagreement = disagreement
     }
 
-    /// Marzullo's algorithm: the smallest interval that most of `intervals` have in common, and how many do.
+    /// Marzullo's algorithm. Returns the smallest interval contained in the largest number of `intervals`,
+    /// and that number.
     static func smallest(_ intervals: [OffsetInterval]) -> (OffsetInterval, Int) {
         precondition(!intervals.isEmpty)
-        // Beginnings before ends at the same place: intervals that touch have a point in common.
+        // At equal positions, sort starts before ends, because intervals that touch share a point.
         var edges: [(place: Int64, isEnd: Bool)] = []
         for interval in intervals {
             edges.append((interval.least, false))
@@ -176,7 +178,8 @@ public struct ClockAgreement: Sendable, Equatable {
                 continue
             }
             open += 1
-            // The next edge closes the interval: another beginning there would be in more of them.
+            // The next edge ends the candidate. If it is another start, the next iteration finds a better
+            // one.
             guard open >= most, place + 1 < edges.count else { continue }
             let found = OffsetInterval(least: edge.place, most: edges[place + 1].place)
             if open > most || found.most - found.least < best.most - best.least {

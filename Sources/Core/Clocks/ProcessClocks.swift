@@ -1,23 +1,23 @@
 public import Primitives
 
-/// The times that came with a message: as many of them as its sender keeps.
+/// The logical timestamps attached to a message, one for each kind of clock that its sender keeps.
 public struct Stamp: Sendable, Equatable {
-    /// A time of a Lamport clock (Lamport, "Time, Clocks, and the Ordering of Events", 1978).
+    /// A Lamport timestamp (Lamport, "Time, Clocks, and the Ordering of Events", 1978).
     public var lamport: UInt64?
-    /// A time of a hybrid logical clock.
+    /// A hybrid logical clock timestamp.
     public var hybrid: HybridTime?
-    /// A time of a vector clock.
+    /// A vector timestamp.
     public var vector: VectorTime?
 
-    /// Makes a stamp.
+    /// Creates a stamp.
     public init(lamport: UInt64? = nil, hybrid: HybridTime? = nil, vector: VectorTime? = nil) {
         self.lamport = lamport
         self.hybrid = hybrid
         self.vector = vector
     }
 
-    /// How two stamps stand to each other, by the clock that both have and that tells most: the vector clock
-    /// tells all, the other two only what can't be. Nil if they have none in common.
+    /// Compares two stamps by the most informative clock that both have. Vector clocks give the exact causal
+    /// order; the other two can only rule one order out. Returns nil if the stamps share no clock.
     public func compared(with other: Stamp) -> (order: CausalOrder, by: ClockKind)? {
         if let one = vector, let two = other.vector { return (one.compared(with: two), .vector) }
         if let one = hybrid, let two = other.hybrid { return (CausalOrder(one, two), .hybrid) }
@@ -26,33 +26,34 @@ public struct Stamp: Sendable, Equatable {
     }
 }
 
-/// A kind of logical clock. The raw values are those of requests and answers.
+/// A kind of logical clock. The raw values appear in requests and responses.
 public enum ClockKind: String, Sendable {
     case lamport
     case hybrid = "hlc"
     case vector
 }
 
-/// Why clocks were not set by a stamp. Nothing of it was taken over.
+/// The reason why a stamp was rejected. The clocks are left unchanged.
 public enum ClockError: Error, Sendable, Equatable {
-    /// The hybrid time is further ahead of this machine's clock than is allowed: one of the two is wrong, and
-    /// to follow it would carry the error to everybody.
+    /// The hybrid time is too far ahead of this machine's clock. One of the two is wrong, and adopting the
+    /// time would spread the error to all nodes.
     case ahead(milliseconds: Int64, most: Instant.Span)
-    /// The count can't be that of events: it is above ``ProcessClocks/most``.
+    /// A counter is implausibly large: it has reached ``ProcessClocks/maxCount``.
     case tooLarge(ClockKind)
-    /// Together with those that are known there would be more processes than a vector names.
+    /// The merged vector would exceed the maximum number of processes.
     case tooManyProcesses
 }
 
-/// The logical clocks of one process. Each event of the process moves all of them, and the receipt of a
-/// message sets them after those of its sender.
+/// The logical clocks of one process. Every local event advances all of them, and receiving a message moves
+/// them past the sender's.
 public struct ProcessClocks: Sendable {
-    /// The greatest count of events. JSON numbers up to here are exact everywhere (RFC 8259, section 6).
+    /// The maximum event count. JSON numbers up to this value are exact in all implementations (RFC 8259,
+    /// section 6).
     public static let most: UInt64 = (1 << 53) - 1
 
     /// The process's name in vectors.
     public let name: String
-    /// How far ahead of this machine's clock a hybrid time may be that is taken over.
+    /// How far an incoming hybrid time may be ahead of this machine's clock.
     public let maximumSkew: Instant.Span
     /// The Lamport clock: 0 before the first event.
     public private(set) var lamport: UInt64 = 0
@@ -61,23 +62,23 @@ public struct ProcessClocks: Sendable {
     /// The vector clock.
     public private(set) var vector = VectorTime()
 
-    /// Clocks of a process that has done nothing yet.
+    /// Creates the clocks of a process that has had no events.
     public init(name: String, maximumSkew: Instant.Span = .seconds(10)) {
         self.name = name
         self.maximumSkew = maximumSkew
     }
 
-    /// The times of the last event.
+    /// The timestamps of the last event.
     public var stamp: Stamp { Stamp(lamport: lamport, hybrid: hybrid, vector: vector) }
 
-    /// The process does something, or sends a message.
+    /// Advances the clocks for a local event or a send.
     ///
-    /// - Parameter wall: this machine's clock, which may go back.
+    /// - Parameter wall: This machine's wall-clock time, which may move backwards.
     public mutating func tick(at wall: WallTime) { advance(to: lamport, hybrid, vector, at: wall) }
 
-    /// The process receives a message with this stamp.
+    /// Advances the clocks for the receipt of a message with this stamp.
     ///
-    /// - Throws: why nothing was taken over.
+    /// - Throws: ``ClockError`` if the stamp is rejected. The clocks are then unchanged.
     public mutating func observe(_ stamp: Stamp, at wall: WallTime) throws(ClockError) {
         if let hybrid = stamp.hybrid { try check(hybrid, at: wall) }
         if let lamport = stamp.lamport, lamport >= Self.most { throw .tooLarge(.lamport) }
@@ -92,16 +93,16 @@ public struct ProcessClocks: Sendable {
             to: max(lamport, stamp.lamport ?? 0), max(hybrid, stamp.hybrid ?? hybrid), merged, at: wall)
     }
 
-    /// The time at which a message leaves that is none of the process's events: what nodes tell each other to
-    /// do their work moves the hybrid clock only, so that the counts of the others are those of events.
+    /// Returns the timestamp for an outgoing internal message between nodes. Such messages advance only the
+    /// hybrid clock, so that the other clocks count only the process's events.
     public mutating func departure(at wall: WallTime) -> HybridTime {
         hybrid = max(HybridTime(wall), hybrid.next)
         return hybrid
     }
 
-    /// Such a message came, which left at that time.
+    /// Advances the hybrid clock past the timestamp of an incoming internal message.
     ///
-    /// - Throws: ``ClockError/ahead(milliseconds:most:)``; nothing was taken over.
+    /// - Throws: ``ClockError`` if the time is too far ahead. The clock is then unchanged.
     public mutating func follow(_ time: HybridTime, at wall: WallTime) throws(ClockError) {
         try check(time, at: wall)
         hybrid = max(HybridTime(wall), max(hybrid, time).next)
@@ -114,7 +115,7 @@ public struct ProcessClocks: Sendable {
         }
     }
 
-    /// One event more, after all that is known.
+    /// Records one event that follows all the given timestamps.
     private mutating func advance(
         to lamport: UInt64, _ hybrid: HybridTime, _ vector: VectorTime, at wall: WallTime
     ) {

@@ -1,43 +1,43 @@
-// The trust in a clock as local states, steps and messages.
+// The states, transitions and messages of the clock check.
 
 public import Primitives
 
-/// Whether a node goes by its machine's clock.
+/// Whether a node uses its machine's clock.
 public enum ClockTrust: String, SpecifiedState {
-    /// It does.
+    /// The node uses its machine's clock.
     case believed
-    /// It goes by what most of the nodes' clocks agree on.
+    /// The node uses the time that a majority of the nodes' clocks agree on.
     case corrected
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .believed: "the node goes by its machine's clock"
-        case .corrected: "the node goes by what most of the nodes' clocks agree on"
+        case .believed: "the node uses its machine's clock"
+        case .corrected: "the node uses the time that a majority of the nodes' clocks agree on"
         }
     }
 
-    /// A clock is believed until the others say otherwise.
+    /// A clock is trusted until the peers contradict it.
     public static var initial: ClockTrust { .believed }
 }
 
-/// What changes the trust in a clock.
+/// The causes of a change in ``ClockTrust``.
 public enum ClockCause: String, SpecifiedCause {
     case disagreed
     case agreed
     case alone
 
-    /// What has to be so.
+    /// The condition under which the transition happens.
     public var condition: String {
         switch self {
         case .disagreed:
-            "the clock is more than \(ClockGuard.bound / 1_000) ms from what most clocks agree on"
-        case .agreed: "it is within \(ClockGuard.nearness / 1_000) ms of that again"
+            "the clock differs from the majority's time by more than \(ClockGuard.bound / 1_000) ms"
+        case .agreed: "the clock is back within \(ClockGuard.nearness / 1_000) ms of the majority's time"
         case .alone: "for an hour too few clocks were known, or no majority of them agreed"
         }
     }
 
-    /// From which states to which it leads.
+    /// The state transitions that this cause triggers.
     public var steps: [SpecifiedStep<ClockTrust>] {
         switch self {
         case .disagreed: [.init(.believed, .corrected)]
@@ -46,27 +46,27 @@ public enum ClockCause: String, SpecifiedCause {
     }
 }
 
-/// The messages by which nodes learn of each other's clocks; the raw values stand in datagrams.
+/// The messages that nodes use to compare clocks. The raw values appear in datagrams.
 public enum ClockMessage: UInt8, SpecifiedMessage {
     case question = 1
     case answer = 2
 
-    /// What it is called in answers.
+    /// The name shown in API responses.
     public var name: String { "\(self)" }
 
-    /// What it says.
+    /// A description of the message.
     public var meaning: String {
         switch self {
-        case .question: "what time is it at yours? This is the question's number"
-        case .answer: "the time here, the question's number, and how far off the others are from here"
+        case .question: "requests the peer's time; carries a nonce"
+        case .answer: "the sender's time, the request's nonce, and the clock offsets of the sender's peers"
         }
     }
 }
 
 extension AlgorithmSpecification {
-    /// What time it is.
+    /// The specification of the clock check.
     public static let clock = AlgorithmSpecification(
-        "clock", title: "Clocks: round trips, intervals, and what most of them agree on",
+        "clock", title: "Clocks: round trips, offset intervals and majority agreement",
         purpose: .foundation,
         subject: "this node's clock",
         source: "Cristian, Probabilistic clock synchronization, 1989; Marzullo and Owicki, 1983",

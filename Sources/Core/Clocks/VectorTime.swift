@@ -1,26 +1,26 @@
-/// A time of a vector clock (Mattern 1989; Fidge 1988): how many events of each process were known.
+/// A vector timestamp (Mattern 1989; Fidge 1988): the number of known events of each process.
 ///
-/// Other than numbers alone it tells whether two events are concurrent: then neither knew of the other.
+/// Unlike a scalar timestamp, it shows whether two events are concurrent.
 public struct VectorTime: Hashable, Sendable {
-    /// How many processes a vector may name.
+    /// The maximum number of processes in a vector.
     public static let most = 1_024
 
-    /// The counts that are not 0, by the processes' names.
+    /// The nonzero counts, by process name.
     public private(set) var counts: [String: UInt64] = [:]
 
-    /// No process has done anything.
+    /// Creates the zero vector.
     public init() {}
 
-    /// Takes over the counts that are not 0; nil if there are more than ``most``.
+    /// Creates a vector from the nonzero counts. Returns nil if there are more than ``maxProcesses``.
     public init?(_ counts: [String: UInt64]) {
         self.counts = counts.filter { $0.value > 0 }
         if self.counts.count > Self.most { return nil }
     }
 
-    /// How many events of a process are known.
+    /// The number of known events of a process.
     public subscript(process: String) -> UInt64 { counts[process] ?? 0 }
 
-    /// How this time stands to another.
+    /// Returns the causal order of this timestamp relative to another.
     public func compared(with other: VectorTime) -> CausalOrder {
         let isWithin = counts.allSatisfy { $0.value <= other[$0.key] }
         let contains = other.counts.allSatisfy { $0.value <= self[$0.key] }
@@ -32,18 +32,17 @@ public struct VectorTime: Hashable, Sendable {
         }
     }
 
-    /// What is known if both are.
+    /// Returns the element-wise maximum.
     func merged(with other: VectorTime) -> VectorTime {
         var merged = self
         merged.counts.merge(other.counts) { max($0, $1) }
         return merged
     }
 
-    /// A process has done one thing more.
     mutating func count(_ process: String) { counts[process, default: 0] += 1 }
 }
 
-/// How two times, and the events that have them, stand to each other (Lamport 1978).
+/// The causal order of two timestamps and their events (Lamport 1978).
 public enum CausalOrder: String, Sendable {
     /// The first may have influenced the second.
     case before
@@ -51,7 +50,7 @@ public enum CausalOrder: String, Sendable {
     case after
     /// Neither can have influenced the other.
     case concurrent
-    /// They are the same.
+    /// The timestamps are equal.
     case equal
 
     init<Time: Comparable>(_ a: Time, _ b: Time) {

@@ -1,18 +1,17 @@
 public import Primitives
 
-/// The members of the cluster and their parts (thesis, chapter 4). A node uses the latest configuration in
-/// its log, committed or not, and goes back to the one before when that entry is truncated.
+/// The cluster's members and their roles (thesis, chapter 4). A node uses the latest configuration in its
+/// log, committed or not, and reverts to the previous one if that entry is truncated.
 public struct Configuration: Sendable, Equatable {
-    /// The nodes whose majority decides, in ascending order.
+    /// The voting members, in ascending order.
     public let voters: [NodeID]
-    /// During a joint change the voters of the configuration that is being left, in ascending order; else
-    /// empty.
+    /// The voters of the old configuration during joint consensus, in ascending order; otherwise empty.
     public let outgoing: [NodeID]
     /// The nodes that only receive the log, in ascending order.
     public let learners: [NodeID]
 
-    /// Makes a configuration; order and repetitions in the arguments do not matter. A node that votes is no
-    /// learner.
+    /// Creates a configuration. The arguments are sorted and deduplicated, and voters are removed from
+    /// `learners`.
     public init(voters: [NodeID], outgoing: [NodeID] = [], learners: [NodeID] = []) {
         let voters = Self.ordered(voters)
         let outgoing = Self.ordered(outgoing)
@@ -27,13 +26,13 @@ public struct Configuration: Sendable, Equatable {
         return result
     }
 
-    /// Nobody: the configuration of a node that has not been told of any.
+    /// The configuration of a node that has not received one yet.
     public static let empty = Configuration(voters: [])
 
-    /// Whether two majorities decide, the old and the new.
+    /// Whether decisions need a majority of both the old and the new voters.
     public var isJoint: Bool { !outgoing.isEmpty }
 
-    /// Who decides.
+    /// The quorum of this configuration.
     public var quorum: Quorum { Quorum(voters: voters, outgoing: outgoing) }
 
     /// Whether `node` has a vote in the old or the new configuration.
@@ -45,8 +44,8 @@ public struct Configuration: Sendable, Equatable {
     /// Every member once, in ascending order.
     public var members: [NodeID] { Self.ordered(voters + outgoing + learners) }
 
-    /// Whether `next` may stand in the log after this configuration: only learners change, or a joint
-    /// configuration is entered or left (thesis 4.3).
+    /// Whether `next` may follow this configuration in the log: either only learners change, or joint
+    /// consensus is entered or left (thesis 4.3).
     public func mayBeFollowed(by next: Configuration) -> Bool {
         guard !next.voters.isEmpty else { return false }
         if isJoint { return next.voters == voters && (next.outgoing.isEmpty || next.outgoing == outgoing) }
@@ -55,19 +54,19 @@ public struct Configuration: Sendable, Equatable {
 }
 
 extension Configuration {
-    /// The most nodes in one list; longer ones are refused when decoded.
+    /// The maximum number of nodes in each list. Decoding rejects longer lists.
     public static let maximumMembers = 1024
     private static let version: UInt8 = 1
 
-    /// The binary form: a version byte, then voters, outgoing and learners, each a count and ascending
-    /// numbers, all LEB128 varints.
+    /// Returns the binary encoding: a version byte, then voters, outgoing voters and learners, each as a
+    /// count and ascending IDs, all LEB128 varints.
     public func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 4 + voters.count + outgoing.count + learners.count)
         encode(into: &writer)
         return writer.take()
     }
 
-    /// Appends the binary form to `writer`.
+    /// Appends the binary encoding to `writer`.
     public func encode(into writer: inout ByteWriter) {
         writer.byte(Self.version)
         for nodes in [voters, outgoing, learners] {
@@ -76,14 +75,15 @@ extension Configuration {
         }
     }
 
-    /// Reads what ``encode()`` wrote and refuses anything else: another version, other order, overlaps, rest.
+    /// Decodes the output of ``encode()``. Rejects other versions, unsorted or overlapping lists, and
+    /// trailing bytes.
     public init(decoding bytes: [UInt8]) throws(ByteReaderError) {
         var reader = ByteReader(bytes)
         try self.init(from: &reader)
         try reader.expectEnd()
     }
 
-    /// Reads one configuration from `reader`, which may go on after it.
+    /// Decodes one configuration from `reader`, leaving any following bytes unread.
     public init(from reader: inout ByteReader) throws(ByteReaderError) {
         guard try reader.byte() == Self.version else { throw .malformed }
         let voters = try Self.nodes(from: &reader)
@@ -118,14 +118,14 @@ extension Configuration: CustomStringConvertible {
     }
 }
 
-/// A configuration and the entry that holds it.
+/// A configuration and its log index.
 public struct PlacedConfiguration: Sendable, Equatable {
-    /// The index of the entry, or of the snapshot the configuration came with.
+    /// The index of the entry or snapshot that contains the configuration.
     public var index: LogIndex
     /// The members from that entry on.
     public var configuration: Configuration
 
-    /// Makes a placed configuration with these parts.
+    /// Creates an indexed configuration.
     public init(index: LogIndex, configuration: Configuration) {
         self.index = index
         self.configuration = configuration

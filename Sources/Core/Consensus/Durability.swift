@@ -1,15 +1,15 @@
 import Primitives
 
-/// What of a node's state is on disk, what is on its way there, and what is still to be sent there with the
-/// messages that must not leave before.
+/// Tracks which Raft state is durable, which is being written, and which is still to be written, along with
+/// the messages that must wait for those writes.
 struct Durability: Sendable {
-    /// A persist that was asked for and not reported back.
+    /// A persist that was requested and has not completed.
     private struct Underway: Sendable {
         let sequence: UInt64
         let term: Term
         let vote: NodeID?
-        /// The end of the log as of this persist, lowered when a later one overwrites parts of it: an old
-        /// acknowledgement must not be taken for one of the new entries.
+        /// The last log index as of this persist. It is lowered when a later persist overwrites entries, so
+        /// that an old completion does not count for the new entries.
         var lastIndex: LogIndex
     }
 
@@ -17,25 +17,25 @@ struct Durability: Sendable {
     private(set) var term: Term
     /// The vote on disk.
     private(set) var vote: NodeID?
-    /// How far the present log is on disk.
+    /// The last durable index of the current log.
     private(set) var index: LogIndex
 
     private var lastSequence: UInt64 = 0
     private var underway: [Underway] = []
     private var persistedCommit: LogIndex
 
-    // For the next persist:
+    // Pending for the next persist:
 
     /// Whether the term or the vote has changed.
     private(set) var isHardStateDirty = false
-    /// Where the log starts anew.
+    /// The position after which the log restarts.
     private(set) var resetTo: LogPosition?
     /// Entries that were appended; the last one ends the log.
     private(set) var entries: [Entry] = []
-    /// Messages that must wait for them.
+    /// Messages that must wait until the pending state is durable.
     private(set) var messages: [Message] = []
 
-    /// The state after a start: all that was found is on disk.
+    /// Creates the state at startup, when everything recovered is durable.
     init(hardState: HardState, lastIndex: LogIndex) {
         term = hardState.term
         vote = hardState.vote
@@ -43,13 +43,13 @@ struct Durability: Sendable {
         persistedCommit = hardState.commit
     }
 
-    /// Notes that the term or the vote has changed.
+    /// Records that the term or the vote has changed.
     mutating func noteHardState() { isHardStateDirty = true }
 
-    /// Takes an entry for the next persist.
+    /// Queues an entry for the next persist.
     mutating func append(_ entry: Entry) { entries.append(entry) }
 
-    /// Takes a message for the next persist. An acknowledgement that covers the one before takes its place.
+    /// Queues a message for the next persist. An acknowledgement replaces the previous one if it covers it.
     mutating func append(_ message: Message) {
         if case .appendResponse(let new) = message.body, case .matched(let upTo) = new.outcome,
             let last = messages.last,
@@ -62,10 +62,10 @@ struct Durability: Sendable {
         }
     }
 
-    /// Drops the messages that have not been handed over: they speak for a term that is past.
+    /// Drops the queued messages, because they belong to an earlier term.
     mutating func discardMessages() { messages.removeAll(keepingCapacity: true) }
 
-    /// The log was cut before `index`.
+    /// Records that the entries from `index` on were removed.
     mutating func truncate(from index: LogIndex) {
         self.index = min(self.index, index.previous)
         while let last = entries.last, last.index >= index { entries.removeLast() }
@@ -75,7 +75,7 @@ struct Durability: Sendable {
         }
     }
 
-    /// The log starts anew after a durable snapshot.
+    /// Restarts the log after a durable snapshot.
     mutating func reset(to position: LogPosition) {
         for place in underway.indices {
             underway[place].lastIndex = min(underway[place].lastIndex, position.index)
@@ -85,12 +85,12 @@ struct Durability: Sendable {
         resetTo = position
     }
 
-    /// What to write now; nil if nothing has changed and no message waits.
+    /// Returns the next write, or nil if nothing has changed and no message is queued.
     mutating func takePersist(_ state: HardState, lastIndex: LogIndex) -> Persist? {
         let writes = isHardStateDirty || resetTo != nil || !entries.isEmpty
         guard writes || !messages.isEmpty else { return nil }
         lastSequence += 1
-        // The commit index need not be durable, so it only comes along.
+        // The commit index need not be durable, so it is only piggybacked on other writes.
         let carriesState = isHardStateDirty || (writes && state.commit > persistedCommit)
         let persist = Persist(
             sequence: lastSequence, hardState: carriesState ? state : nil, resetTo: resetTo, entries: entries,
@@ -105,10 +105,11 @@ struct Durability: Sendable {
         return persist
     }
 
-    /// The persists up to `sequence` are durable.
+    /// Records that the persists up to `sequence` are durable.
     mutating func persisted(_ sequence: UInt64) {
         precondition(
-            sequence <= lastSequence, "persist \(sequence) was never asked for, only \(lastSequence)")
+            sequence <= lastSequence, "persist \(sequence) was never requested; the latest is \(lastSequence)"
+        )
         var done = 0
         while done < underway.count, underway[done].sequence <= sequence {
             term = underway[done].term

@@ -1,140 +1,139 @@
 public import Primitives
 
-/// What a leader is asked to put in the log.
+/// An entry proposed to the leader.
 public struct Proposal: Sendable, Equatable {
-    /// What the entry will be for.
+    /// The kind of the entry.
     public var kind: Entry.Kind
     /// The entry's content.
     public var payload: [UInt8]
 
-    /// Makes a proposal of `payload`.
+    /// Creates a proposal.
     public init(kind: Entry.Kind = .command, payload: [UInt8]) {
         self.kind = kind
         self.payload = payload
     }
 }
 
-/// What a ``Raft`` is told.
+/// An input to ``Raft``.
 public enum Event: Sendable, Equatable {
     /// The ``Raft/deadline`` may have passed. Harmless at any other time.
     case timeout
-    /// A message has come from another node.
+    /// A message arrived from another node.
     case received(Message)
-    /// Put these in the log, in this order, all or none; answered in the same step by `proposed` or
-    /// `proposalRefused`.
+    /// Appends the proposals in order, all or none. The same step emits `proposed` or `proposalRejected`.
     case propose([Proposal])
     /// The persist with this number and all before it are durable.
     case persisted(sequence: UInt64)
-    /// Up to where must be applied to answer a read that has just begun? Answered by `readReady` or
-    /// `readFailed`. Tokens are the owner's; the same one must not be open twice.
+    /// Requests the index that must be applied before a new read can be served. Results in `readReady` or
+    /// `readFailed`. The caller chooses the token, which must be unique among pending reads.
     case read(token: UInt64)
-    /// Hand leadership to this voter, or to the one that is furthest along; answered by `transferEnded`.
+    /// Transfers leadership to this voter, or to the most up-to-date one if nil. Results in `transferEnded`.
     case transferLeadership(to: NodeID?)
     /// The connections to this node have closed, so it has probably stopped.
     case peerDisconnected(NodeID)
-    /// Something sent to this node has not reached it.
+    /// A message to this node could not be delivered.
     case peerUnreachable(NodeID)
     /// The newest durable checkpoint, and the first entry that is still in the log.
     case compacted(SnapshotReference, firstIndex: LogIndex)
-    /// The checkpoint that was fetched is durable and the state machine has it, or had more already.
+    /// The fetched checkpoint is durable, and the state machine has loaded it or was already past it.
     case snapshotInstalled(SnapshotReference)
     /// The checkpoint could not be fetched or installed.
     case snapshotFailed(SnapshotReference)
-    /// A node that abstains has its vote (again): it has never promised anything, or has again all that it
-    /// ever acknowledged.
+    /// An abstaining node may vote: it has never voted or acknowledged anything, or it has regained every
+    /// entry that it acknowledged.
     case entitled
-    /// This peer knows that the node has forgotten what it promised, so it abstains from now on.
+    /// This peer has shown that the node lost votes or acknowledged entries, so the node abstains from now
+    /// on.
     case forgetful(NodeID)
-    /// Another node knows this entry to be committed, so nobody without it may lead. What a node told others
-    /// as their leader it may not find on its own disk again.
+    /// Another node knows that this entry is committed, so a node without it must not become leader. This
+    /// node's own disk may lack entries that it reported as committed while it was leader.
     case committedElsewhere(LogPosition)
-    /// Whether the disk keeps the node from its part: it has no room, or does not answer. Such a node leads
-    /// only if no other does.
+    /// Whether the disk is full or unresponsive. A node with degraded storage leads only if no other node
+    /// does.
     case hampered(Bool)
-    /// This leader's line can't carry what is written.
+    /// The leader's network link can't keep up with the write rate.
     case overtaken
     /// The node's state can't be trusted: it still votes, but leads only if no other node can win.
     case outOfService
 }
 
-/// What a ``Raft`` asks of its owner, to be carried out in the order given.
+/// An action that ``Raft`` requests from its caller. Effects must be performed in order.
 public enum Effect: Sendable, Equatable {
-    /// Make this durable, then report `persisted` and send what follows it.
+    /// Make this durable, then report `persisted` and send its `thenSend` messages.
     case persist(Persist)
     /// Send this now.
     case send(Message)
     /// Send entries of the log now.
     case replicate(Replicate)
-    /// The proposals of this step stand in the log at `first` and the indexes after it. They may still be
-    /// lost: they are certain when the commit index has passed them while the entry there has `term`.
+    /// This step's proposals were appended starting at index `first`. They may still be lost: an entry is
+    /// final once the commit index has passed it and it still has `term`.
     case proposed(first: LogIndex, count: Int, term: Term)
-    /// The proposals of this step are not in the log and will not be.
+    /// This step's proposals were not appended and never will be.
     case proposalRefused(count: Int, reason: ProposalRefusal)
-    /// Everything up to here is committed and may be applied. Never goes back.
+    /// All entries up to this index are committed and may be applied. The index never decreases.
     case committed(LogIndex)
-    /// The read may be answered once everything up to `index` is applied.
+    /// The read may be served once all entries up to `index` are applied.
     case readReady(token: UInt64, index: LogIndex)
-    /// The read can't be answered now; the leader is unknown, has changed or does not answer.
+    /// The read can't be served now: the leader is unknown, has changed or is unresponsive.
     case readFailed(token: UInt64)
-    /// Fetch and install this checkpoint, then report `snapshotInstalled` or `snapshotFailed`. Replaces an
-    /// earlier fetch that is still under way. Not to be installed if more was applied in the meantime.
+    /// Fetch and install this checkpoint, then report `snapshotInstalled` or `snapshotFailed`. Replaces any
+    /// fetch in progress. Do not install it if later entries were applied in the meantime.
     case fetchSnapshot(SnapshotReference, from: NodeID)
-    /// The end of a `transferLeadership`; `target` is nil if none was named or found.
+    /// The result of a `transferLeadership`. `target` is nil if none was specified or found.
     case transferEnded(target: NodeID?, TransferOutcome)
     /// The node's role, term or leader has changed; for logs and `GET /transitions`.
     case transition(Transition)
 }
 
-/// Why proposals were refused.
+/// The reason why proposals were rejected.
 public enum ProposalRefusal: Sendable, Equatable {
-    /// Another node leads, or none.
+    /// This node is not the leader.
     case notLeader
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     case transferring
-    /// More entries or bytes wait for a quorum than the limits allow.
+    /// The limit on uncommitted entries or bytes would be exceeded.
     case tooMuchUncommitted
-    /// The configuration is malformed, may not follow the present one, or the one before is not committed
-    /// yet.
+    /// The configuration is malformed or can't follow the current one, or the previous change is not
+    /// committed yet.
     case configuration
 }
 
 /// How a leadership transfer ended.
 public enum TransferOutcome: Sendable, Equatable {
-    /// A later term has begun, in which the target, most likely, leads.
+    /// A later term has begun, most likely with the target as leader.
     case newTerm(Term)
-    /// This node leads already, and it was asked to hand over to itself.
+    /// The target is this node, which is already the leader.
     case alreadyLeader
-    /// This node does not lead.
+    /// This node is not the leader.
     case notLeader
     /// The target is not a voter, or there is no other voter.
     case noSuchVoter
-    /// Another transfer is under way, or a newer one replaced this one.
+    /// Another transfer is in progress, or a newer one replaced this one.
     case superseded
-    /// The target did not take over within an election timeout; this node goes on leading.
+    /// The target did not take over within an election timeout, so this node remains leader.
     case timedOut
     /// This node stopped leading for another reason.
     case steppedDown
 }
 
-/// What to write to disk in one go.
+/// One batch of writes to disk.
 ///
-/// Order within: first `resetTo`, then `entries`, then `hardState`. Nothing in `thenSend` may leave before
-/// this persist and all earlier ones are durable. A persist that has nothing but `thenSend` needs no write of
-/// its own.
+/// Write `resetTo` first, then `entries`, then `hardState`. The messages in `thenSend` must not be sent until
+/// this persist and all earlier ones are durable. A persist with only `thenSend` needs no write.
 public struct Persist: Sendable, Equatable {
-    /// Counts up by one from 1.
+    /// The sequence number: consecutive, starting at 1.
     public var sequence: UInt64
     /// The new hard state; nil if unchanged.
     public var hardState: HardState?
-    /// If not nil, the whole log is discarded: it starts anew after this position, that of an installed
+    /// If not nil, the whole log is discarded and restarts after this position, which is that of an installed
     /// snapshot.
     public var resetTo: LogPosition?
-    /// Entries without gaps that replace whatever stands at or above the first one's index.
+    /// Consecutive entries. They replace all existing entries from the first one's index on.
     public var entries: [Entry]
     /// Messages to send when this persist and all before it are durable.
     public var thenSend: [Message]
 
-    /// Makes a persist with these parts.
+    /// Creates a persist request.
     public init(
         sequence: UInt64, hardState: HardState? = nil, resetTo: LogPosition? = nil, entries: [Entry] = [],
         thenSend: [Message] = []
@@ -147,12 +146,12 @@ public struct Persist: Sendable, Equatable {
     }
 }
 
-/// Entries to be sent to a peer, as an `append` message with `previous`, `commit` and the entries of `range`.
+/// A request to send a peer an `append` message with `previous`, `commit` and the entries in `range`.
 ///
-/// The owner attaches the entries from its cache or the disk. It sends them from the first on, and stops
-/// before the payloads exceed `maxBytes`, but not before the first. Where the core knows the sizes, the range
-/// is cut accordingly already; where it does not (entries from before a restart), it waits for the answer
-/// before it sends more. An owner that sends fewer or none is as harmless as a lossy network.
+/// The caller loads the entries from its cache or from disk. It sends a prefix of the range whose payloads
+/// fit in `maxBytes`, but at least one entry. If Raft knows the sizes, the range already fits. If not (for
+/// entries from before a restart), Raft waits for the response before it sends more. Sending fewer entries or
+/// none is as harmless as packet loss.
 public struct Replicate: Sendable, Equatable {
     package var to: NodeID
     /// The term of the message.
@@ -161,14 +160,14 @@ public struct Replicate: Sendable, Equatable {
     public var previous: LogPosition
     /// The indexes of the entries; may be empty.
     public var range: Range<LogIndex>
-    /// How many entries there are in `range`.
+    /// The number of entries in `range`.
     public var count: Int { Int(range.upperBound - range.lowerBound) }
-    /// The commit index to send along.
+    /// The commit index to include.
     public var commit: LogIndex
-    /// How many payload bytes the message may hold, if there is more than one entry.
+    /// The maximum number of payload bytes, unless the message has only one entry.
     public var maxBytes: Int
 
-    /// Makes a replicate with these parts.
+    /// Creates a replication request.
     public init(
         to: NodeID, term: Term, previous: LogPosition, range: Range<LogIndex>, commit: LogIndex, maxBytes: Int
     ) {
@@ -183,20 +182,20 @@ public struct Replicate: Sendable, Equatable {
 
 /// A change of role, term or leader, with its cause.
 public struct Transition: Sendable, Equatable {
-    /// When it happened.
+    /// The time of the transition.
     public var at: Instant
-    /// The role before.
+    /// The previous role.
     public var from: Role
-    /// The role after.
+    /// The new role.
     public var to: Role
-    /// The term after.
+    /// The new term.
     public var term: Term
     /// The cause.
     public var reason: Reason
-    /// The leader after, if known.
+    /// The new leader, if known.
     public var leader: NodeID?
 
-    /// Makes a transition with these parts.
+    /// Creates a transition.
     public init(at: Instant, from: Role, to: Role, term: Term, reason: Reason, leader: NodeID?) {
         self.at = at
         self.from = from
@@ -206,9 +205,9 @@ public struct Transition: Sendable, Equatable {
         self.leader = leader
     }
 
-    /// Why a node changed.
+    /// The reason for a transition.
     public enum Reason: Sendable, Equatable, CustomStringConvertible {
-        /// No leader was heard for an election timeout.
+        /// The election timeout elapsed without contact from a leader.
         case electionTimeout
         /// A candidate did not win in time.
         case electionUndecided
@@ -220,24 +219,24 @@ public struct Transition: Sendable, Equatable {
         case preVoteLost
         /// A quorum granted its votes.
         case electionWon
-        /// A quorum refused its votes.
+        /// A quorum rejected the vote request.
         case electionLost
-        /// A message came with a later term.
+        /// A message with a later term arrived.
         case laterTerm(from: NodeID)
-        /// The leader of the term showed itself.
+        /// A message from the term's leader arrived.
         case leaderFound(NodeID)
-        /// A leader heard no quorum for an election timeout.
+        /// The leader had no contact with a quorum for an election timeout.
         case quorumLost
-        /// The leader handed leadership over to this node.
+        /// The leader transferred leadership to this node.
         case transfer(from: NodeID)
-        /// Leadership was handed over to a node that lacks what this one holds.
+        /// Leadership was transferred to a node whose log is behind this node's.
         case heirLacks(NodeID)
-        /// The node is no voter any more.
+        /// The node is no longer a voter.
         case removed
         /// The leader was taken out of service.
         case outOfService
 
-        /// The cause, whoever brought it about.
+        /// The cause, without the ID of the node involved.
         public var cause: Cause {
             switch self {
             case .electionTimeout: .electionTimeout
@@ -257,21 +256,21 @@ public struct Transition: Sendable, Equatable {
             }
         }
 
-        /// The cause in a few words.
+        /// A short description of the cause.
         public var description: String {
             switch self {
-            case .electionTimeout: "heard no leader for an election timeout"
-            case .electionUndecided: "election undecided in time"
-            case .leaderDisconnected(let leader): "connections of leader \(leader) closed"
+            case .electionTimeout: "no contact with a leader for an election timeout"
+            case .electionUndecided: "election timed out without a winner"
+            case .leaderDisconnected(let leader): "connections to leader \(leader) closed"
             case .preVoteWon: "pre-vote won"
             case .preVoteLost: "pre-vote lost"
             case .electionWon: "election won"
             case .electionLost: "election lost"
             case .laterTerm(let node): "later term from \(node)"
-            case .leaderFound(let leader): "heard leader \(leader)"
-            case .quorumLost: "heard no quorum for an election timeout"
-            case .transfer(let leader): "leadership handed over by \(leader)"
-            case .heirLacks(let heir): "\(heir) should take over, but holds less"
+            case .leaderFound(let leader): "found leader \(leader)"
+            case .quorumLost: "no contact with a quorum for an election timeout"
+            case .transfer(let leader): "leadership transferred from \(leader)"
+            case .heirLacks(let heir): "the log of transferee \(heir) is behind"
             case .removed: "no longer a voter"
             case .outOfService: "taken out of service"
             }

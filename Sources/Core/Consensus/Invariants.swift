@@ -1,7 +1,7 @@
 import Primitives
 
 extension Raft {
-    /// Checks in debug builds what must hold between any two steps.
+    /// Checks, in debug builds, the invariants that hold between steps.
     func assertInvariants() {
         assert((leadership != nil) == (role == .leader), "\(self)")
         assert((candidacy != nil) == (role == .candidate || role == .preCandidate), "\(self)")

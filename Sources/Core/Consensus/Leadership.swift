@@ -1,6 +1,6 @@
 import Primitives
 
-/// What only a leader has.
+/// State that only a leader has.
 struct Leadership: Sendable {
     /// When the node became leader.
     let since: Instant
@@ -13,42 +13,43 @@ struct Leadership: Sendable {
     var mayCommit = true
     var reads = ReadRounds()
     var transfer: Transfer?
-    /// Who did not take over from a leader that should not lead.
+    /// The peers that failed to take over in an automatic transfer.
     var passedOver: [NodeID] = []
-    /// Not before then does such a leader turn to the others again.
+    /// The earliest time of the next automatic transfer attempt.
     var yieldsAt = Instant.zero
-    /// Whether none of the others took over from such a leader.
+    /// Whether every other voter failed to take over in an automatic transfer.
     var isLastResort = false
 
-    /// The place of `node` among the peers.
+    /// Returns the index of `node` in `peers`.
     func place(of node: NodeID) -> Int? { peers.firstIndex { $0.id == node } }
 
-    /// A transfer of leadership under way.
+    /// A leadership transfer in progress.
     struct Transfer: Sendable {
         let target: NodeID
         let deadline: Instant
-        /// Whether the target need not hold all of the log, but what is committed: the rest would take long.
+        /// Whether the target only needs the committed entries, because sending the whole log would take too
+        /// long.
         let isHurried: Bool
     }
 }
 
-/// What only a candidate has: the answers to its request.
+/// State that only a candidate has: the votes received.
 struct Candidacy: Sendable {
     let isPreVote: Bool
-    /// Each voter that has answered, and whether it grants. A list, because it is short.
+    /// Each voter that has responded, and whether it granted its vote. An array, because it is short.
     private var answers: [(node: NodeID, granted: Bool)] = []
 
     init(isPreVote: Bool) { self.isPreVote = isPreVote }
 
-    /// Counts an answer; the first one of each node counts.
+    /// Records a vote. Only the first response from each node counts.
     mutating func count(_ granted: Bool, from node: NodeID) {
         if !answers.contains(where: { $0.node == node }) { answers.append((node, granted)) }
     }
 
-    /// Whether a quorum has granted.
+    /// Whether a quorum has granted its votes.
     func isWon(_ quorum: Quorum) -> Bool { quorum.isReached { answer(of: $0) == true } }
 
-    /// Whether no quorum can grant any more.
+    /// Whether a quorum can no longer be reached.
     func isLost(_ quorum: Quorum) -> Bool { !quorum.isReached { answer(of: $0) != false } }
 
     private func answer(of node: NodeID) -> Bool? { answers.first { $0.node == node }?.granted }

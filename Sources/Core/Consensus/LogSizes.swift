@@ -1,10 +1,10 @@
 import Primitives
 
-/// The payload sizes of the latest entries, as running sums, so that any range of them is summed in one
-/// subtraction and no account can leak. Sizes of entries from before a restart, and of old ones, are not
-/// known.
+/// The payload sizes of the latest entries, stored as prefix sums, so that summing a range takes one
+/// subtraction and the totals can't drift. The sizes of old entries and of entries from before a restart are
+/// unknown.
 struct LogSizes: Sendable, Equatable {
-    /// How many entries stay known at least; twice as many at most.
+    /// The minimum number of sizes retained. At most twice as many are stored.
     static let kept = 1 << 16
 
     /// The first entry whose size is known.
@@ -14,7 +14,7 @@ struct LogSizes: Sendable, Equatable {
     /// The sum up to and including each entry from `first` on.
     private var sums: [UInt64] = []
 
-    /// No size known; the next entry comes after `index`.
+    /// Creates an empty table whose first entry will follow `index`.
     init(after index: LogIndex) { first = index.next }
 
     /// Adds the next entry's size.
@@ -27,17 +27,17 @@ struct LogSizes: Sendable, Equatable {
         sums.append((sums.last ?? before) &+ UInt64(bytes))
     }
 
-    /// Forgets the entries from `index` on.
+    /// Removes the entries from `index` on.
     mutating func truncate(from index: LogIndex) {
         guard index > first else { return self = LogSizes(after: index.previous) }
         let kept = Int(index - first)
         if kept < sums.count { sums.removeLast(sums.count - kept) }
     }
 
-    /// The bytes of the entries after `index`, as far as known.
+    /// Returns the total known size of the entries after `index`.
     func bytes(after index: LogIndex) -> Int { Int((sums.last ?? before) &- sum(upTo: index)) }
 
-    /// The bytes of the entries of `range`, as far as known.
+    /// Returns the total known size of the entries in `range`.
     func bytes(in range: Range<LogIndex>) -> Int {
         range.isEmpty ? 0 : Int(sum(upTo: range.upperBound.previous) &- sum(upTo: range.lowerBound.previous))
     }
@@ -48,8 +48,8 @@ struct LogSizes: Sendable, Equatable {
         return sums[min(Int(index - first), sums.count - 1)]
     }
 
-    /// The end of the longest range from `start` on, not beyond `end`, that holds no more than `limit` bytes,
-    /// but one entry at least; nil if the size at `start` is not known.
+    /// Returns the end of the longest subrange of `start..<end` that begins at `start` and fits in `limit`
+    /// bytes, but has at least one entry. Returns nil if the size at `start` is unknown.
     func end(from start: LogIndex, notBeyond end: LogIndex, limit: Int) -> LogIndex? {
         guard start >= first else { return nil }
         guard start < end else { return end }

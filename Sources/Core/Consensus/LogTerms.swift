@@ -1,7 +1,6 @@
 public import Primitives
 
-/// The terms of the log's entries, without the entries: runs of equal terms, of which there are only as many
-/// as there were elections.
+/// The terms of the log's entries, run-length encoded. There is at most one run per election.
 public struct LogTerms: Sendable, Equatable {
     /// The position before the first entry: where the log was compacted, or its origin.
     public private(set) var base: LogPosition
@@ -32,7 +31,7 @@ public struct LogTerms: Sendable, Equatable {
         return runs[run(holding: index)].term
     }
 
-    /// The place in `runs` of the one that holds `index`, which must be that of an entry.
+    /// Returns the index in `runs` of the run that contains `index`, which must be the index of an entry.
     private func run(holding index: LogIndex) -> Int {
         var low = 0
         var high = runs.count
@@ -46,9 +45,9 @@ public struct LogTerms: Sendable, Equatable {
     /// Whether the log holds this position, or starts right after it.
     public func contains(_ position: LogPosition) -> Bool { term(at: position.index) == position.term }
 
-    /// The last position whose index is at most `limit.index` and whose term is at most `limit.term`; never
-    /// before `base`. Where two logs may agree at the latest (paper, section 5.3: "the leader can decrement
-    /// nextIndex to bypass all of the conflicting entries in that term").
+    /// Returns the last position whose index is at most `limit.index` and whose term is at most `limit.term`,
+    /// but not before `base`. This is the latest point where two logs can match (paper, section 5.3: "the
+    /// leader can decrement nextIndex to bypass all of the conflicting entries in that term").
     public func lastPosition(notAfter limit: LogPosition) -> LogPosition {
         var index = min(limit.index, lastIndex)
         guard index > base.index else { return base }
@@ -77,7 +76,8 @@ public struct LogTerms: Sendable, Equatable {
         while let run = runs.last, run.index >= index { runs.removeLast() }
     }
 
-    /// Forgets the entries up to and including `index`; nothing beyond the end, and never backwards.
+    /// Discards the entries up to and including `index`. Does nothing if `index` is past the end or already
+    /// compacted.
     public mutating func compact(upTo index: LogIndex) {
         guard index > base.index, let term = term(at: index) else { return }
         base = LogPosition(index: index, term: term)

@@ -1,14 +1,14 @@
 import Primitives
 
-// Messages come from the network. What no honest node would send is dropped before it is looked at any
-// closer, so that the code after it may count forward from any number in a message without fear of overflow.
+// Messages come from the network. Those that no correct node would send are dropped first, so that later code
+// can add to any number in a message without overflow.
 
 extension Message {
-    /// Terms and indexes from here on are refused. At a million a second they would be reached in 146,000
-    /// years.
+    /// Terms and indexes at or above this limit are rejected. Reaching it at a million per second takes
+    /// 146,000 years.
     static let limit: UInt64 = 1 << 62
 
-    /// Whether an honest node might have sent this.
+    /// Whether a correct node could have sent this message.
     var isWellFormed: Bool {
         guard from != .zero, from != to, term.rawValue < Self.limit else { return false }
         switch body {

@@ -1,14 +1,14 @@
 public import Primitives
 
-/// Where an entry stands: its index and the term of the leader that made it. Two logs that hold the same
-/// position are identical up to it (Raft thesis 3.5, the Log Matching Property).
+/// An entry's index and the term of the leader that created it. Two logs that contain the same position are
+/// identical up to it (Raft thesis 3.5, the Log Matching Property).
 public struct LogPosition: Sendable, Hashable {
-    /// The place in the log.
+    /// The index in the log.
     public var index: LogIndex
-    /// The term in which the entry was made.
+    /// The term in which the entry was created.
     public var term: Term
 
-    /// Makes the position at `index` with `term`.
+    /// Creates a position.
     public init(index: LogIndex, term: Term) {
         self.index = index
         self.term = term
@@ -17,7 +17,7 @@ public struct LogPosition: Sendable, Hashable {
     /// The position before the first entry.
     public static let origin = LogPosition(index: .zero, term: .zero)
 
-    /// Whether a log that ends here may lead one that ends at `other`.
+    /// Whether a log that ends here is at least as up-to-date as one that ends at `other`.
     ///
     /// Thesis 3.6.1: "If the logs have last entries with different terms, then the log with the later term is
     /// more up-to-date. If the logs end with the same term, then whichever log is longer is more up-to-date."
@@ -33,17 +33,17 @@ extension LogPosition: CustomStringConvertible {
     public var description: String { "\(index)@\(term)" }
 }
 
-/// What a node must not forget (thesis, figure 3.1, "persistent state"); the commit index comes along so that
-/// recovery knows what may not be missing.
+/// A node's persistent state (thesis, figure 3.1). It includes the commit index, so that recovery can detect
+/// missing entries.
 public struct HardState: Sendable, Equatable {
     /// The latest term the node has seen.
     public var term: Term
     /// The candidate that got the node's vote in `term`.
     public var vote: NodeID?
-    /// An index known to be committed; may lag behind the truth, and never lies beyond the log.
+    /// An index known to be committed. It may be stale, and never exceeds the last log index.
     public var commit: LogIndex
 
-    /// Makes the state with these parts.
+    /// Creates a hard state.
     public init(term: Term = .zero, vote: NodeID? = nil, commit: LogIndex = .zero) {
         self.term = term
         self.vote = vote
@@ -51,9 +51,9 @@ public struct HardState: Sendable, Equatable {
     }
 }
 
-/// One entry of the replicated log. Passes through the core, which remembers only its term and size.
+/// An entry of the replicated log. ``Raft`` retains only its term and size.
 public struct Entry: Sendable, Equatable {
-    /// What an entry is for.
+    /// The kinds of entries.
     public enum Kind: UInt8, Sendable {
         /// Opens a leader's term; nothing to apply.
         case noop = 0
@@ -63,16 +63,16 @@ public struct Entry: Sendable, Equatable {
         case configuration = 2
     }
 
-    /// The place in the log.
+    /// The index in the log.
     public var index: LogIndex
-    /// The term of the leader that made the entry.
+    /// The term of the leader that created the entry.
     public var term: Term
-    /// What the entry is for.
+    /// The kind of the entry.
     public var kind: Kind
     /// The content, opaque to the core unless it is a configuration.
     public var payload: [UInt8]
 
-    /// Makes an entry with these parts.
+    /// Creates an entry.
     public init(index: LogIndex, term: Term, kind: Kind, payload: [UInt8]) {
         self.index = index
         self.term = term
@@ -81,32 +81,32 @@ public struct Entry: Sendable, Equatable {
     }
 }
 
-/// A checkpoint of the state machine: it stands for the log up to and including its position.
+/// Identifies a checkpoint of the state machine, which replaces the log up to and including its position.
 public struct SnapshotReference: Sendable, Equatable {
     /// The last entry that the checkpoint covers.
     public var position: LogPosition
     /// The members as of that entry.
     public var configuration: Configuration
 
-    /// Makes a reference with these parts.
+    /// Creates a snapshot reference.
     public init(position: LogPosition, configuration: Configuration) {
         self.position = position
         self.configuration = configuration
     }
 }
 
-/// Something one node tells another. Messages may be lost, repeated, delayed and reordered.
+/// A Raft message between two nodes. Messages may be lost, duplicated, delayed and reordered.
 public struct Message: Sendable, Equatable {
     /// The sender.
     public var from: NodeID
     /// The receiver.
     public var to: NodeID
-    /// The sender's term; in a pre-vote request, and in the grant of one, the term the candidate would open.
+    /// The sender's term. In a pre-vote request or grant, the term that the candidate would start.
     public var term: Term
-    /// What is said.
+    /// The content of the message.
     public var body: Body
 
-    /// Makes a message with these parts.
+    /// Creates a message.
     public init(from: NodeID, to: NodeID, term: Term, body: Body) {
         self.from = from
         self.to = to
@@ -118,24 +118,24 @@ public struct Message: Sendable, Equatable {
     public enum Body: Sendable, Equatable {
         /// A leader's entries (AppendEntries of thesis 3.5).
         case append(Append)
-        /// The answer to `append`, sent when what it says is durable; also to `installSnapshot`.
+        /// The response to `append` or `installSnapshot`, sent once the acknowledged entries are durable.
         case appendResponse(AppendResponse)
-        /// A leader's sign of life, and the question of a read round (thesis 6.4).
+        /// A leader's heartbeat, which also confirms leadership for a read round (thesis 6.4).
         case heartbeat(Heartbeat)
-        /// The immediate answer to a heartbeat, with its round.
+        /// The immediate response to a heartbeat, echoing its round.
         case heartbeatResponse(round: UInt64)
         /// A candidate's request (RequestVote of thesis 3.4; pre-vote of 9.6).
         case voteRequest(VoteRequest)
-        /// The answer to `voteRequest`.
+        /// The response to `voteRequest`.
         case voteResponse(VoteResponse)
         /// The leader no longer has the entries the follower needs: it should fetch this checkpoint (thesis
         /// 5.1).
         case installSnapshot(SnapshotReference)
         /// Start an election at once (thesis 3.10).
         case timeoutNow
-        /// A follower asks up to where it must have applied to answer a read (thesis 6.4).
+        /// A follower's request for a read index (thesis 6.4).
         case readIndexRequest(token: UInt64)
-        /// The answer to `readIndexRequest`; no index if the asked node does not lead.
+        /// The response to `readIndexRequest`. The index is nil if the responder is not the leader.
         case readIndexResponse(token: UInt64, index: LogIndex?)
     }
 }
@@ -144,12 +144,12 @@ public struct Message: Sendable, Equatable {
 public struct Append: Sendable, Equatable {
     /// The position before the first of the entries.
     public var previous: LogPosition
-    /// Entries without gaps, from `previous.index + 1`; none in a probe.
+    /// Consecutive entries from `previous.index + 1`. Empty in a probe.
     public var entries: [Entry]
     /// The leader's commit index.
     public var commit: LogIndex
 
-    /// Makes an append with these parts.
+    /// Creates an append request.
     public init(previous: LogPosition, entries: [Entry], commit: LogIndex) {
         self.previous = previous
         self.entries = entries
@@ -157,44 +157,43 @@ public struct Append: Sendable, Equatable {
     }
 }
 
-/// The answer to an ``Append``, or to a snapshot reference.
+/// The response to an ``Append`` or a snapshot reference.
 public struct AppendResponse: Sendable, Equatable {
-    /// What became of the entries.
+    /// The result of an append.
     public enum Outcome: Sendable, Equatable {
-        /// The follower holds the leader's log up to here, durably.
+        /// The follower's log durably matches the leader's up to this index.
         case matched(upTo: LogIndex)
-        /// The follower does not hold `previous`. `hint` is the last position it has whose index and term are
-        /// no greater than those of `previous`, `last` the end of its log, or ``AppendResponse/forgotten``.
+        /// The follower's log does not contain `previous`. `hint` is its last position whose index and term
+        /// do not exceed those of `previous`. `last` is its last index, or ``AppendResponse/stateLost``.
         case rejected(hint: LogPosition, last: LogIndex)
     }
 
-    /// In place of the end of a log: the follower may have lost entries that it once acknowledged. No log
-    /// ends there.
+    /// A sentinel for the last index, meaning that the follower may have lost entries that it acknowledged.
+    /// No real log reaches it.
     public static let forgotten = LogIndex(.max)
 
-    /// The `previous` of the append that is answered, so that a late answer is known as one.
+    /// The `previous` of the request, so that the leader can recognise stale responses.
     public var previous: LogPosition
-    /// What became of the entries.
+    /// The result of the append.
     public var outcome: Outcome
 
-    /// Makes an answer with these parts.
+    /// Creates a response.
     public init(previous: LogPosition, outcome: Outcome) {
         self.previous = previous
         self.outcome = outcome
     }
 }
 
-/// A leader's sign of life.
+/// A leader's heartbeat.
 public struct Heartbeat: Sendable, Equatable {
-    /// The leader's commit index, but no more than what this follower is known to hold.
+    /// The leader's commit index, capped at this follower's match index.
     public var commit: LogIndex
     /// The leader's latest read round in this term; zero before the first.
     public var round: UInt64
-    /// The leader's commit index, whatever this follower holds: so that a follower knows how far behind it
-    /// is.
+    /// The leader's uncapped commit index, from which the follower computes its lag.
     public var leaderCommit: LogIndex
 
-    /// Makes a heartbeat with these parts; without a leader's commit index the follower lacks nothing.
+    /// Creates a heartbeat. `leaderCommit` defaults to `commit`.
     public init(commit: LogIndex, round: UInt64, leaderCommit: LogIndex? = nil) {
         self.commit = commit
         self.round = round
@@ -206,12 +205,13 @@ public struct Heartbeat: Sendable, Equatable {
 public struct VoteRequest: Sendable, Equatable {
     /// The end of the candidate's log.
     public var last: LogPosition
-    /// Whether the candidate only asks if it would get the vote.
+    /// Whether this is a pre-vote.
     public var isPreVote: Bool
-    /// Whether the leader told the candidate to start, so that a living leader is no reason to refuse.
+    /// Whether the election is part of a leadership transfer, so that a live leader is no reason to reject
+    /// it.
     public var isTransfer: Bool
 
-    /// Makes a request with these parts.
+    /// Creates a vote request.
     public init(last: LogPosition, isPreVote: Bool, isTransfer: Bool) {
         self.last = last
         self.isPreVote = isPreVote
@@ -219,14 +219,14 @@ public struct VoteRequest: Sendable, Equatable {
     }
 }
 
-/// The answer to a ``VoteRequest``.
+/// The response to a ``VoteRequest``.
 public struct VoteResponse: Sendable, Equatable {
     /// Whether the candidate gets the vote.
     public var granted: Bool
     /// Whether the request was a pre-vote.
     public var isPreVote: Bool
 
-    /// Makes an answer with these parts.
+    /// Creates a vote response.
     public init(granted: Bool, isPreVote: Bool) {
         self.granted = granted
         self.isPreVote = isPreVote

@@ -1,63 +1,63 @@
 public import Primitives
 
 extension Raft {
-    /// Identity, times and limits of a node.
+    /// A node's ID, timeouts and limits.
     public struct Options: Sendable {
-        /// The node itself.
+        /// This node's ID.
         public var id: NodeID
-        /// How often a leader gives a sign of life.
+        /// The interval between a leader's heartbeats.
         public var heartbeatInterval: Instant.Span = .milliseconds(100)
-        /// How long a follower waits for one before it starts a pre-vote, drawn anew each time. A leader that
-        /// hears no quorum for the upper bound steps down; nobody votes against a leader heard within the
-        /// lower bound.
+        /// How long a follower waits for a heartbeat before it starts a pre-vote, chosen randomly each time.
+        /// A leader steps down after the upper bound without contact with a quorum. A node rejects votes if
+        /// it had contact with a leader within the lower bound.
         public var electionTimeout: Range<Instant.Span> =
             .milliseconds(500) ..< .milliseconds(1000)
-        /// How long a candidate waits for votes before it tries again. Shorter than the election timeout,
-        /// because a repeated pre-vote disturbs nobody and a split vote should cost little.
+        /// How long a candidate waits for votes before it retries. Shorter than the election timeout, because
+        /// repeating a pre-vote is not disruptive and a split vote should be cheap.
         public var campaignTimeout: Range<Instant.Span> =
             .milliseconds(150) ..< .milliseconds(500)
         /// How long a follower waits before it starts a pre-vote when the leader's connections have closed.
         public var disconnectDelay: Range<Instant.Span> =
             .milliseconds(1) ..< .milliseconds(50)
-        /// How long a node that has left its office for a better line does not do so again.
+        /// The minimum time between two leadership transfers by this node because of a saturated link.
         public var overtakenPause: Instant.Span = .seconds(300)
-        /// How many payload bytes may be under way to one peer.
+        /// The maximum number of payload bytes in flight to one peer.
         public var maxBytesInFlight = 8 << 20
-        /// How many appends may be under way to one peer.
+        /// The maximum number of appends in flight to one peer.
         public var maxAppendsInFlight = 64
-        /// How many payload bytes one append may hold, if it holds more than one entry.
+        /// The maximum number of payload bytes in an append with more than one entry.
         public var maxBytesPerAppend = 1 << 20
-        /// How many entries one append may hold.
+        /// The maximum number of entries in one append.
         public var maxEntriesPerAppend = 4096
-        /// How many payload bytes may wait for a quorum; one proposal always may.
+        /// The maximum number of uncommitted payload bytes. A proposal is always accepted if nothing is
+        /// uncommitted.
         public var maxUncommittedBytes = 64 << 20
-        /// How many entries may wait for a quorum.
+        /// The maximum number of uncommitted entries.
         public var maxUncommittedEntries = 1 << 16
-        /// How many reads may wait for a quorum, those of followers included.
+        /// The maximum number of reads waiting for a quorum, including those from followers.
         public var maxOpenReads = 1 << 16
 
         /// The defaults for node `id`.
         public init(id: NodeID) { self.id = id }
     }
 
-    /// What a node finds on its disk when it starts.
+    /// The state that a node recovers from disk at startup.
     public struct Restored: Sendable {
         /// The hard state last persisted.
         public var hardState: HardState
-        /// The newest durable checkpoint. A node that has none gives the position `origin` with the
-        /// configuration it was founded with, or the empty one.
+        /// The newest durable checkpoint. A node without one passes the position `origin` with its bootstrap
+        /// configuration, or with the empty one.
         public var snapshot: SnapshotReference
-        /// The terms of the log, which may begin before the snapshot's position but not after it, and must
-        /// not end before it. If the log on disk does not hold the snapshot's very position (index and term),
-        /// none of it counts: give `LogTerms(after: snapshot.position)`.
+        /// The terms of the log, which must span the snapshot's position. If the log on disk does not contain
+        /// exactly that position (index and term), it is invalid: pass `LogTerms(after: snapshot.position)`.
         public var log: LogTerms
         /// The configurations among the entries of `log`, in ascending order.
         public var configurations: [PlacedConfiguration]
-        /// Whether the node may once have known more than this: votes it gave, entries it acknowledged. It
-        /// then follows, but does not vote, campaign or help to commit anything before ``Event/entitled``.
+        /// Whether the node may have lost votes or acknowledged entries. If so, it follows the leader but
+        /// does not vote, campaign or count towards commits until ``Event/becameEligible``.
         public var abstains = false
 
-        /// Makes the state with these parts.
+        /// Creates the restored state.
         public init(
             hardState: HardState, snapshot: SnapshotReference, log: LogTerms,
             configurations: [PlacedConfiguration] = []
@@ -71,12 +71,13 @@ extension Raft {
 }
 
 extension Raft.Options {
-    /// Stops the process if the options make no sense.
+    /// Traps if the options are invalid.
     func check() {
-        precondition(id != .zero, "zero is no node")
-        precondition(heartbeatInterval > .zero, "heartbeats need an interval")
+        precondition(id != .zero, "the node ID must not be zero")
+        precondition(heartbeatInterval > .zero, "the heartbeat interval must be positive")
         precondition(
-            electionTimeout.lowerBound > heartbeatInterval, "election timeouts must be longer than heartbeats"
+            electionTimeout.lowerBound > heartbeatInterval,
+            "the election timeout must be longer than the heartbeat interval"
         )
         precondition(!electionTimeout.isEmpty && !campaignTimeout.isEmpty && !disconnectDelay.isEmpty)
         precondition(campaignTimeout.lowerBound > .zero && disconnectDelay.lowerBound >= .zero)

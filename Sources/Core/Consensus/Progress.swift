@@ -1,36 +1,36 @@
 import Primitives
 
-/// What a leader knows of one peer, and what is under way to it.
+/// A leader's replication state for one peer.
 ///
 /// ```
-///           rejected, unreachable, no answer
+///           rejected, unreachable, timeout
 ///        ┌──────────────────────────────────┐
 ///        ▼                                  │
 ///      probe ──────── matched ─────────▶ replicate
 ///        │  ▲                               ▲
-///        │  └─ no answer ─┐                 │
+///        │  └── timeout ──┐                 │
 ///        └─ log too short ─▶ snapshot ─ matched
 /// ```
 struct Progress: Sendable {
     let id: NodeID
     var isLearner: Bool
     private(set) var state = PeerView.State.probe
-    /// Invariant: never goes back in a term (thesis, figure 3.1), unless the peer has lost its disk.
+    /// Invariant: never decreases within a term (thesis, figure 3.1), unless the peer has lost its disk.
     private(set) var match = LogIndex.zero
     /// Invariant: `match < next`.
     private(set) var next: LogIndex
     private(set) var window = Window()
-    /// The highest commit index the peer was told, or would have been if all had arrived.
+    /// The highest commit index sent to the peer, whether or not it arrived.
     var commitSent = LogIndex.zero
-    /// The latest read round the peer has answered.
+    /// The latest read round that the peer has acknowledged.
     private(set) var round: UInt64 = 0
-    /// Whether it names a round in its last answer: one that abstains does not.
+    /// Whether the peer's last response included a round. An abstaining peer's does not.
     private(set) var confirmsRounds = false
     private(set) var lastContact: Instant?
-    /// Since when an answer is due: when the oldest unanswered append or snapshot reference was sent, or the
-    /// last answer came. Nil if nothing is under way.
+    /// The start of the current wait for a response: when the oldest unacknowledged append or snapshot
+    /// reference was sent, or when the last response arrived. Nil if nothing is in flight.
     private(set) var awaitingSince: Instant?
-    /// How often in a row an answer has failed to come.
+    /// The number of consecutive response timeouts.
     private var retries = 0
 
     init(id: NodeID, isLearner: Bool, next: LogIndex) {
@@ -39,16 +39,16 @@ struct Progress: Sendable {
         self.next = next
     }
 
-    /// The peer has answered something in this term.
+    /// Records a response from the peer in this term.
     mutating func heard(at now: Instant) { lastContact = now }
 
-    /// The peer has answered a heartbeat of `round`.
+    /// Records the peer's response to a heartbeat of `round`.
     mutating func acknowledged(round answered: UInt64) {
         round = max(round, answered)
         confirmsRounds = answered > 0
     }
 
-    /// One append from `next` on was sent and nothing more will be until it is answered.
+    /// Records that a probe was sent. Nothing more is sent until the peer responds.
     mutating func sentProbe(at now: Instant) { awaitingSince = now }
 
     /// The entries from `next` up to `end` were sent.
@@ -58,7 +58,7 @@ struct Progress: Sendable {
         if awaitingSince == nil { awaitingSince = now }
     }
 
-    /// A snapshot reference was sent; the log goes on after it.
+    /// Records that a snapshot reference was sent. Replication resumes after its index.
     mutating func sentSnapshot(at index: LogIndex, now: Instant) {
         state = .snapshot
         window.clear()
@@ -66,8 +66,8 @@ struct Progress: Sendable {
         awaitingSince = now
     }
 
-    /// The peer holds the leader's log up to `index`, which the leader still knows if `isInLog`. Returns
-    /// whether that is news.
+    /// Records that the peer's log matches up to `index`. `isInLog` is whether the leader's log still covers
+    /// that index. Returns whether the match index advanced.
     mutating func matched(_ index: LogIndex, isInLog: Bool, at now: Instant) -> Bool {
         var isNews = index > match
         if isPlanted(.matchGoesBack) { isNews = true }
@@ -82,7 +82,7 @@ struct Progress: Sendable {
             return isNews
         case .replicate:
             if isNews && window.hasUnknownSize {
-                // The owner may have sent only the first part of what it was asked to.
+                // The caller may have sent only a prefix of the requested range.
                 window.clear()
                 next = match.next
             } else {
@@ -95,7 +95,7 @@ struct Progress: Sendable {
         return isNews
     }
 
-    /// The peer does not hold what comes before `previous`' next; `retry` is where to try. Late answers are
+    /// Handles the rejection of an append after `previous` by probing from `retry`. Stale rejections are
     /// ignored.
     mutating func rejected(previous: LogIndex, retry: LogIndex) {
         switch state {
@@ -106,8 +106,8 @@ struct Progress: Sendable {
         }
     }
 
-    /// The peer has lost what it once held, or may have: it must be sent the log again. A late word of it
-    /// costs a probe.
+    /// Restarts replication to a peer that may have lost acknowledged entries. A stale report only costs a
+    /// probe.
     mutating func forgot(retry: LogIndex) {
         guard match >= retry else { return }
         match = .zero
@@ -116,19 +116,20 @@ struct Progress: Sendable {
         probe(from: retry)
     }
 
-    /// The peer can't be reached, so what is under way is probably lost. The next sign of life starts a
+    /// Marks the peer unreachable, so the appends in flight are probably lost. Its next response starts a
     /// probe.
     mutating func unreachable() {
         if state == .replicate { probe(from: match.next) }
         awaitingSince = Instant(nanoseconds: .min / 2)
     }
 
-    /// Takes what is under way for lost if it has not been answered for long, longer with each time in a row.
-    /// `patience` is how long at first.
+    /// Treats the appends in flight as lost if no response arrived in time. `timeout` is the initial wait,
+    /// which doubles with each retry, up to three times.
     mutating func retryIfLate(_ patience: Instant.Span, at now: Instant) {
         guard let awaitingSince, now - awaitingSince >= patience * (1 << min(retries, 3)) else { return }
         retries += 1
-        // In the other states all before `next` may already be there; what was matched is a poorer guess.
+        // In the other states the peer may already have everything before `next`, which is a better guess
+        // than `match`.
         probe(from: state == .replicate ? match.next : next)
     }
 
@@ -141,12 +142,12 @@ struct Progress: Sendable {
 }
 
 extension Progress {
-    /// The appends under way to a peer, oldest first.
+    /// The appends in flight to a peer, oldest first.
     struct Window: Sendable {
         private var slots: [(last: LogIndex, bytes: Int)] = []
         private var head = 0
         private(set) var bytes = 0
-        /// Whether one of them may be cut short by the owner, because the core did not know its size.
+        /// Whether the caller may shorten one of the appends, because its size is unknown.
         private(set) var hasUnknownSize = false
 
         var isEmpty: Bool { head == slots.count }

@@ -1,13 +1,13 @@
 public import Primitives
 
-/// Who decides: a majority of the voters and, during a joint change, also a majority of the outgoing voters.
+/// A majority of the voters and, during joint consensus, also a majority of the outgoing voters.
 ///
 /// Thesis 4.3: "Agreement (for elections and entry commitment) requires separate majorities from both the old
 /// and new configurations."
 public struct Quorum: Sendable, Equatable {
     /// The voters.
     public let voters: [NodeID]
-    /// The voters of the configuration that is being left; empty unless it is.
+    /// The voters of the old configuration during joint consensus; otherwise empty.
     public let outgoing: [NodeID]
 
     /// The quorum of these voters.
@@ -16,14 +16,14 @@ public struct Quorum: Sendable, Equatable {
         self.outgoing = outgoing
     }
 
-    /// How many of `count` voters are more than half.
+    /// Returns the smallest majority of `count` voters.
     public static func majority(of count: Int) -> Int {
         if isPlanted(.smallQuorum) { return count / 2 }
         if isPlanted(.smallEvenQuorum), count % 2 == 0 { return count / 2 }
         return count / 2 + 1
     }
 
-    /// Whether those for which `agrees` holds decide. No voters never decide.
+    /// Whether the nodes that satisfy `agrees` form a quorum. Always false without voters.
     public func isReached(by agrees: (NodeID) -> Bool) -> Bool {
         guard !voters.isEmpty, Self.reached(voters, agrees) else { return false }
         if isPlanted(.newVotersDecideAlone) { return true }
@@ -36,7 +36,7 @@ public struct Quorum: Sendable, Equatable {
         return missing <= 0
     }
 
-    /// The greatest value that a quorum has reached, when each voter has reached `value` of it; nil without
+    /// Returns the greatest value that a quorum has reached, given each voter's `value`, or nil without
     /// voters.
     ///
     /// Thesis, figure 3.1: "If there exists an N such that […] a majority of matchIndex[i] ≥ N […]: set

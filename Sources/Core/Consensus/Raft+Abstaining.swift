@@ -1,19 +1,20 @@
 import Primitives
 
-// A node that may have forgotten what it promised: its disk was replaced, or it is new. It follows and holds
-// the log, but nothing is decided with its help. Why that is enough is told in `Consensus.docc/Consensus.md`.
+// A node abstains if it may have lost votes or acknowledged entries, because its disk was replaced or it is
+// new. It follows the leader and stores the log, but does not count towards any quorum.
+// `Consensus.docc/Consensus.md` explains why that is safe.
 
 extension Raft {
-    /// The node has its vote.
+    /// Stops abstaining.
     mutating func entitled(at now: Instant, into effects: inout [Effect]) {
         guard abstains else { return }
         abstains = false
-        // What was held back until now, lest the leader sends it again.
+        // Send the withheld acknowledgement, so that the leader does not resend those entries.
         if role == .follower, let leader, heldOfLeader > commit, let held = log.term(at: heldOfLeader) {
             let position = LogPosition(index: heldOfLeader, term: held)
             acknowledge(upTo: heldOfLeader, position, to: leader, into: &effects)
         }
-        // It may have waited for this longer than for a leader.
+        // The election deadline may have passed while the node abstained.
         if electionDeadline <= now { electionDeadline = now + generator.next(in: options.campaignTimeout) }
         let questions = postponed
         postponed = []
@@ -23,14 +24,14 @@ extension Raft {
         }
     }
 
-    /// Keeps a request for a vote that this node would give if it had one. A node that has just started has
-    /// it in a moment; who is refused asks again only later.
+    /// Defers a vote request that this node would grant if it were eligible. A node that has just started
+    /// will soon be eligible, whereas a rejected candidate would retry only later.
     mutating func postpone(_ question: Message, at now: Instant) {
         postponed.removeAll { $0.question.from == question.from }
         postponed.append((question, now))
     }
 
-    /// The node turns out to have forgotten something while it takes part: it leaves that to the others.
+    /// Steps down and starts abstaining, after a peer has shown that this node lost state.
     mutating func forgetful(as peer: NodeID, at now: Instant, into effects: inout [Effect]) {
         abstains = true
         heldOfLeader = .zero
@@ -39,16 +40,16 @@ extension Raft {
         enter(.follower, term, nil, because: reason, at: now, into: &effects)
     }
 
-    /// The node follows the leader of this term, and may have voted for somebody else in it: so it gives that
-    /// leader its vote, which can do no harm any more, lest it votes again in this term once it is entitled.
+    /// Records a vote for this term's leader, which is harmless now. The node may have lost an earlier vote
+    /// in this term, and must not vote again once it is eligible.
     mutating func settleVote(on leader: NodeID) {
         guard vote == nil else { return }
         vote = leader
         durability.noteHardState()
     }
 
-    /// Takes over a leader's commit index, as far as this node holds its log, and acknowledges no more than
-    /// that: what is committed needs no help.
+    /// Adopts the leader's commit index, as far as this node's log matches, and acknowledges only up to it,
+    /// so that the acknowledgement can't commit anything new.
     mutating func acknowledgeCommitted(
         _ known: LogIndex, to leader: NodeID, into effects: inout [Effect]
     ) {

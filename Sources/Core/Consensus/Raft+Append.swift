@@ -1,6 +1,6 @@
 import Primitives
 
-// The log of one node: what a leader adds to it, and what a follower takes over (thesis 3.5).
+// Appending to the log, on the leader and on followers (thesis 3.5).
 
 extension Raft {
     /// Adds an entry of this term at the end of the leader's log.
@@ -68,7 +68,7 @@ extension Raft {
         for proposal in proposals where proposal.kind == .configuration {
             changes += 1
             // Thesis 4.1, with the correction of 2015 (raft-dev, "bug in single-server membership changes"):
-            // no change before the one before, and an entry of this term, are committed.
+            // a change must wait until the previous change and an entry of this term are committed.
             var isFirst = changes == 1 && configurationIndex <= commit
             if isPlanted(.changesMembersInParallel) { isFirst = true }
             if isPlanted(.leavesJointAgain) { isFirst = true }
@@ -81,13 +81,13 @@ extension Raft {
         return nil
     }
 
-    /// Takes over a leader's entries.
+    /// Handles an append from the leader.
     mutating func receiveAppend(
         _ append: Append, from sender: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         guard follow(sender, at: now, into: &effects) else { return }
-        // What is committed here is in the leader's log too, so there is nothing to compare (and perhaps
-        // nothing to compare with, after a compaction).
+        // Committed entries are in the leader's log too, so they need no comparison (and may have been
+        // compacted).
         guard append.previous.index >= commit else {
             return acknowledge(upTo: commit, append.previous, to: sender, into: &effects)
         }
@@ -108,7 +108,7 @@ extension Raft {
             if isPlanted(.truncatesOnDuplicate) { isNew = true }
             guard isNew else { continue }
             // "If an existing entry conflicts with a new one (same index but different terms), delete the
-            // existing entry and all that follow it": but nothing else, for the message may be old and the
+            // existing entry and all that follow it". Delete nothing else: the message may be stale and the
             // log already longer.
             if entry.index <= log.lastIndex { truncate(from: entry.index) }
             // "Append any new entries not already in the log".
@@ -127,7 +127,7 @@ extension Raft {
         if isPlanted(.commitsBeyondLog) { commit = max(commit, append.commit) }
     }
 
-    /// Tells the leader that the log is the same as its own up to `index`, as soon as that much is durable.
+    /// Acknowledges to the leader that the log matches up to `index`, once those entries are durable.
     mutating func acknowledge(
         upTo index: LogIndex, _ previous: LogPosition, to leader: NodeID, into effects: inout [Effect]
     ) {
@@ -141,8 +141,7 @@ extension Raft {
         }
     }
 
-    /// Takes in a leader's sign of life. Answered at once, not when the disk is done: reads must not wait for
-    /// it.
+    /// Handles a heartbeat. Responds immediately, because reads must not wait for the disk.
     mutating func receiveHeartbeat(
         _ heartbeat: Heartbeat, from sender: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -151,10 +150,10 @@ extension Raft {
             if min(heartbeat.leaderCommit, heldOfLeader) > commit {
                 acknowledgeCommitted(heartbeat.leaderCommit, to: sender, into: &effects)
             }
-            // No round: this node can't tell that it follows no later leader.
+            // Omit the round: this node may have forgotten that it followed a later leader.
             return send(.heartbeatResponse(round: 0), to: sender, into: &effects)
         }
-        // The leader sends no more than what it knows this node to hold.
+        // The leader caps `commit` at this node's match index.
         if heartbeat.commit <= log.lastIndex { commit = max(commit, heartbeat.commit) }
         send(.heartbeatResponse(round: heartbeat.round), to: sender, into: &effects)
     }

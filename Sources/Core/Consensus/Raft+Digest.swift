@@ -1,50 +1,49 @@
 public import Primitives
 
-// A digest of a node's state, for those who run many nodes and ask whether two states are the same: the
-// small-scope search, which must not explore a state twice, and the test that a seed gives the same run
-// again.
+// Digests of a node's state, used to compare states: by the model checker, which must not explore a state
+// twice, and by the test that a seed reproduces its run.
 //
-// What is private to the parts of the core is asked of copies of them, so that they stay private.
+// Private state of Raft's components is extracted by mutating copies of them, so that it can stay private.
 
-/// 128 bits that stand for a state: two states with the same digest are taken for the same.
+/// A 128-bit hash of a state. States with equal digests are treated as equal.
 public struct StateDigest: Hashable, Sendable {
     /// The upper half.
     public var high: UInt64
     /// The lower half.
     public var low: UInt64
 
-    /// Makes the digest with these halves.
+    /// Creates a digest from its halves.
     public init(high: UInt64 = 0, low: UInt64 = 0) {
         self.high = high
         self.low = low
     }
 
-    /// Adds a digest half by half: the sum of several does not depend on their order.
+    /// Adds two digests half by half, so that a sum does not depend on the order of its terms.
     public static func &+ (a: StateDigest, b: StateDigest) -> StateDigest {
         StateDigest(high: a.high &+ b.high, low: a.low &+ b.low)
     }
 
-    /// Takes away what was added.
+    /// Subtracts a digest; the inverse of `&+`.
     public static func &- (a: StateDigest, b: StateDigest) -> StateDigest {
         StateDigest(high: a.high &- b.high, low: a.low &- b.low)
     }
 }
 
-/// Makes digests: two lanes of folded multiplication (after wyhash, Wang Yi 2019). The same in every process
-/// and on every machine, unlike `Hasher`; never for data that an enemy may choose.
+/// Computes digests with two lanes of folded multiplication (after wyhash, Wang Yi 2019). Unlike `Hasher`, it
+/// gives the same result in every process and on every machine. Do not use it for untrusted data.
 public struct StateHasher: Sendable {
-    /// Names that leave every node its own.
+    /// The mapping that leaves every node ID unchanged.
     public static let ownNames: UInt64 = 0x0706_0504_0302_0100
 
     private let names: UInt64
     private var first: UInt64 = 0x243f_6a88_85a3_08d3
     private var second: UInt64 = 0x1319_8a2e_0370_7344
 
-    /// An empty digest. Byte `n` of `names` is what node `n` is to be called, for nodes up to 7: so two
-    /// states that differ only in the names of the nodes have the same digest under different names.
+    /// Creates an empty hasher. Byte `n` of `permutation` replaces node ID `n`, for IDs up to 7. States that
+    /// differ only in node IDs then have equal digests under suitable permutations.
     public init(names: UInt64 = StateHasher.ownNames) { self.names = names }
 
-    /// Another empty digest, under the same names.
+    /// An empty hasher with the same permutation.
     public var fresh: StateHasher { StateHasher(names: names) }
 
     /// Adds a number.
@@ -55,16 +54,16 @@ public struct StateHasher: Sendable {
         second = b.high ^ b.low &+ number
     }
 
-    /// Adds a yes or no.
+    /// Adds a Boolean.
     public mutating func feed(_ flag: Bool) { feed(flag ? 1 : 0) }
 
-    /// Adds a node, or none, under its name.
+    /// Adds an optional node ID, mapped through the permutation.
     public mutating func feed(_ node: NodeID?) {
         let number = node?.rawValue ?? 0
         feed(number < 8 ? names >> (8 * number) & 0xff : number)
     }
 
-    /// Adds the end of a log.
+    /// Adds a log position.
     public mutating func feed(_ position: LogPosition) {
         feed(position.index.rawValue)
         feed(position.term.rawValue)
@@ -76,7 +75,7 @@ public struct StateHasher: Sendable {
         feed(digest.low)
     }
 
-    /// Adds items whose order is of no meaning.
+    /// Adds items, ignoring their order.
     public mutating func feedUnordered<Items: Sequence>(
         _ items: Items, _ feedOne: (inout StateHasher, Items.Element) -> Void
     ) {
@@ -92,7 +91,7 @@ public struct StateHasher: Sendable {
         feed(sum)
     }
 
-    /// The digest of all that was fed.
+    /// The digest of everything added so far.
     public var digest: StateDigest {
         func mixed(_ lane: UInt64, _ other: UInt64) -> UInt64 {
             var z = lane ^ other >> 32 ^ other << 32
@@ -136,7 +135,7 @@ extension Entry {
 }
 
 extension Message {
-    /// Feeds all that is said, by whom and to whom.
+    /// Feeds the sender, receiver, term and body.
     public func feed(_ hasher: inout StateHasher) {
         hasher.feed(from)
         hasher.feed(to)
@@ -196,16 +195,15 @@ extension AppendResponse {
 // MARK: Nodes
 
 extension Raft {
-    /// Feeds what decides how this node will behave from now on, without its options.
+    /// Feeds the state that determines this node's future behaviour, excluding its options.
     ///
-    /// Without `now` that is everything: absolute times and the state of the generator too, so that two runs
-    /// can be compared.
+    /// If `now` is nil, this includes absolute times and the random generator's state, so that two runs can
+    /// be compared.
     ///
-    /// With `now`, times count relative to it and no further than they make a difference: of a leader's last
-    /// sign of life only whether it still stands against a vote. The generator is left out, so this is for
-    /// nodes that leave nothing to it: whose ranges of options have room for one value. What waits for the
-    /// disk counts by what it is, not by its sequence number, and what is under way to it not at all: the
-    /// owner, who has it, feeds that itself.
+    /// Otherwise times are relative to `now` and clamped to the range that matters: the last leader contact
+    /// counts only while it can block a vote. The generator is omitted, so every timeout range in the options
+    /// must contain a single value. Pending writes are hashed by content, not by sequence number. Writes in
+    /// flight are omitted, because the caller holds them and feeds them itself.
     public func feed(_ hasher: inout StateHasher, relativeTo now: Instant?) {
         let clock = DigestClock(now: now)
         hasher.feed(id)
@@ -253,17 +251,17 @@ extension Raft {
     }
 }
 
-/// How times are fed: relative to an instant, or as they are.
+/// Feeds times, either absolute or relative to an instant.
 private struct DigestClock {
     let now: Instant?
 
-    /// Feeds a time to come; what is past is due now.
+    /// Feeds a deadline. A past deadline counts as due now.
     func feed(until instant: Instant, _ hasher: inout StateHasher) {
         guard let now, instant != .never else { return hasher.feed(UInt64(bitPattern: instant.nanoseconds)) }
         hasher.feed(UInt64(max(0, (instant - now).nanoseconds)))
     }
 
-    /// Feeds a time that is past; what is longer ago than `limit` makes no difference.
+    /// Feeds a past time, with its age capped at `limit`.
     func feed(since instant: Instant?, noMoreThan limit: Instant.Span, _ hasher: inout StateHasher) {
         guard let instant else { return hasher.feed(.max) }
         guard let now else { return hasher.feed(UInt64(bitPattern: instant.nanoseconds)) }
@@ -272,7 +270,7 @@ private struct DigestClock {
 }
 
 extension Role {
-    /// A number of its own for each role.
+    /// A distinct number for each role.
     fileprivate var ordinal: UInt64 {
         switch self {
         case .follower: 1
@@ -348,7 +346,7 @@ extension ReadRounds.Request {
 }
 
 extension Candidacy {
-    /// Feeds each voter's answer, which a quorum of that voter alone gives away.
+    /// Feeds each voter's response, which is recovered by testing a quorum of that voter alone.
     fileprivate func feed(_ hasher: inout StateHasher, _ members: [NodeID]) {
         hasher.feed(isPreVote)
         hasher.feedUnordered(members) { hasher, node in
@@ -408,8 +406,7 @@ extension Progress {
         }
     }
 
-    /// How often in a row an answer has failed to come, as far as that makes a difference: with each time, up
-    /// to three, the wait doubles.
+    /// The number of consecutive timeouts, capped at three, after which the wait stops doubling.
     private var countedRetries: Int {
         for retries in 0..<3 {
             var copy = self

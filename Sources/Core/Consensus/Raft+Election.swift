@@ -1,28 +1,28 @@
 import Primitives
 
-// Elections: thesis 3.4, with the pre-vote phase of 9.6 and the refusal of 4.2.3.
+// Elections: thesis 3.4, with pre-vote (9.6) and leader stickiness (4.2.3).
 
 extension Raft {
-    /// Whether the node may stand for election: learners, strangers and those who abstain never do, nor who
-    /// lacks what is committed.
+    /// Whether the node may campaign. Learners, non-members, abstaining nodes and nodes that lack committed
+    /// entries may not.
     var isPromotable: Bool {
         (configuration.isVoter(id) || mayBeNeeded) && !abstains && log.last.isAtLeastAsUpToDate(as: floor)
             && (!isOutOfService || mustPassOnLog)
     }
 
-    /// Whether the entry that takes the node's vote may need it to be committed. Thesis 4.2.2: "a server that
-    /// is not part of its own latest configuration should still start new elections, as it might still be
-    /// needed until the Cnew entry is committed". It leads until then, and counts in no quorum.
+    /// Whether this node may be needed to commit the configuration that removes its vote. Thesis 4.2.2: "a
+    /// server that is not part of its own latest configuration should still start new elections, as it might
+    /// still be needed until the Cnew entry is committed". It may lead until then, but counts in no quorum.
     private var mayBeNeeded: Bool {
         configurationIndex > commit && configurations.dropLast().last?.configuration.isVoter(id) == true
     }
 
-    /// Whether a log that ends here has all that this node must see in a leader's.
+    /// Whether a candidate whose log ends at `last` is up to date enough for this node's vote.
     private func isEnough(_ last: LogPosition) -> Bool {
         last.isAtLeastAsUpToDate(as: log.last) && last.isAtLeastAsUpToDate(as: floor)
     }
 
-    /// Whether a leader was heard so recently that nobody else should be voted for.
+    /// Whether the node had contact with a leader so recently that it should reject other candidates.
     func hearsLeader(at now: Instant) -> Bool {
         if role == .leader { return true }
         if isPlanted(.forgetsLiveLeader) { return false }
@@ -54,8 +54,8 @@ extension Raft {
     }
 
     /// Thesis, figure 3.1: "On conversion to candidate, start election: increment currentTerm, vote for self,
-    /// reset election timer, send RequestVote RPCs to all other servers". The vote counts, and the requests
-    /// leave, when it is durable.
+    /// reset election timer, send RequestVote RPCs to all other servers". The vote is counted, and the
+    /// requests are sent, once the vote is durable.
     mutating func startElection(
         because reason: Transition.Reason, isTransfer: Bool, at now: Instant, into effects: inout [Effect]
     ) {
@@ -79,7 +79,7 @@ extension Raft {
         }
     }
 
-    /// Takes in a vote, the node's own included, for or against this candidate.
+    /// Counts a granted or rejected vote, including the node's own.
     mutating func countVote(_ granted: Bool, from node: NodeID, at now: Instant, into effects: inout [Effect])
     {
         guard candidacy != nil, configuration.isVoter(node) else { return }
@@ -102,13 +102,13 @@ extension Raft {
         }
     }
 
-    /// A voter has said that it would vote for this node.
+    /// Handles a granted pre-vote.
     mutating func receivePreVoteGrant(_ message: Message, at now: Instant, into effects: inout [Effect]) {
         guard candidacy?.isPreVote == true, message.term == term.next else { return }
         countVote(true, from: message.from, at: now, into: &effects)
     }
 
-    /// Says whether this node would vote for the candidate, and changes nothing that a vote would depend on.
+    /// Responds to a pre-vote request without changing the term or the vote.
     mutating func receivePreVoteRequest(
         _ request: VoteRequest, _ message: Message, at now: Instant, into effects: inout [Effect]
     ) {
@@ -118,15 +118,14 @@ extension Raft {
         let body = Message.Body.voteResponse(VoteResponse(granted: granted, isPreVote: true))
         guard granted else { return send(body, to: message.from, into: &effects) }
         if isPlanted(.preVoteTakesVote) { vote = message.from }
-        // Of two pre-candidates that meet, one lets the other go first, lest both become candidates and split
-        // the vote.
+        // When two pre-candidates compete, one steps back, so that they don't split the vote.
         if role == .preCandidate && message.term == term.next
             && (request.last != log.last || message.from > id)
         {
             enter(.follower, term, nil, because: .preVoteLost, at: now, into: &effects)
             electionDeadline = now + generator.next(in: options.campaignTimeout)
         }
-        // And a follower does not get in the way of one that it has just encouraged.
+        // A follower delays its own campaign after it grants a pre-vote.
         if role == .follower {
             electionDeadline = max(electionDeadline, now + options.disconnectDelay.upperBound)
         }
@@ -174,8 +173,8 @@ extension Raft {
         }
     }
 
-    /// `heir` should take over from a leader with a thin line, but lacks what this node holds, and may not
-    /// win without this vote. This node stands without delay, lest the old leader be the next one, too.
+    /// A leader on a saturated link chose `transferee`, but its log is behind ours, so it may lose. Campaigns
+    /// now, so that the old leader is not re-elected.
     private mutating func replaceHeir(_ heir: NodeID, at now: Instant, into effects: inout [Effect]) {
         guard role == .follower, isPromotable, !isHampered, now >= staysUntil else { return }
         startPreVote(because: .heirLacks(heir), at: now, into: &effects)
@@ -195,7 +194,7 @@ extension Raft {
         append(.noop, payload: [])
     }
 
-    /// Keeps the peers as the configuration says.
+    /// Updates the tracked peers to match the configuration.
     mutating func trackPeers(next: LogIndex) {
         guard let old = leadership?.peers else { return }
         var peers: [Progress] = []
@@ -213,9 +212,9 @@ extension Raft {
         leadership?.mayCommit = true
     }
 
-    /// The connections to `node` have closed. If it leads, it has probably stopped: there is no use in
-    /// waiting for the rest of the election timeout, and none in refusing votes on its behalf. If it has not,
-    /// pre-votes do no harm.
+    /// Handles closed connections to `node`. If it is the leader, it has probably stopped, so this node
+    /// campaigns early and stops rejecting other candidates. If it is still running, the pre-vote is
+    /// harmless.
     mutating func peerDisconnected(_ node: NodeID, at now: Instant) {
         peerUnreachable(node)
         guard role == .follower, node == leader, isPromotable, !isLeaderDisconnected else { return }
@@ -224,7 +223,7 @@ extension Raft {
         electionDeadline = min(electionDeadline, now + generator.next(in: options.disconnectDelay))
     }
 
-    /// Something sent to `node` was lost.
+    /// Records that a message to `node` was lost.
     mutating func peerUnreachable(_ node: NodeID) {
         guard let place = leadership?.place(of: node) else { return }
         leadership?.peers[place].unreachable()

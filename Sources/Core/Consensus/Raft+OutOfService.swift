@@ -1,8 +1,8 @@
 public import Primitives
 
-// A node whose state machine can't be trusted must not lead: a leader fires timers and sends snapshots from
-// its state. Its log and its promises are unaffected, so it still votes and acknowledges entries.
-// If it alone has the newest entries, it leads just long enough to pass them on.
+// A node whose state machine can't be trusted must not lead, because a leader fires timers and sends
+// snapshots from its state. Its log and hard state are unaffected, so it still votes and acknowledges
+// entries. If it alone has the newest entries, it leads just long enough to replicate them.
 
 extension Raft {
     /// Sets ``outOfServicePeers``.
@@ -16,7 +16,7 @@ extension Raft {
         if now - since >= options.electionTimeout.upperBound * 2 { mustPassOnLog = true }
     }
 
-    /// As a leader that is out of service, hands over once a successor has the whole log.
+    /// Transfers leadership from an out-of-service leader once a successor has the whole log.
     mutating func handOverPassedLog(at now: Instant, into effects: inout [Effect]) {
         guard bestSuccessor(among: { [last = log.lastIndex] in $0.match == last }) != nil else { return }
         leaveService(at: now, into: &effects)
@@ -31,7 +31,7 @@ extension Raft {
         case .preCandidate: enter(.follower, term, nil, because: .preVoteLost, at: now, into: &effects)
         case .candidate: enter(.follower, term, nil, because: .electionLost, at: now, into: &effects)
         case .leader:
-            // It does not wait for the transfer: if the hint is lost, an election timeout does the same.
+            // Don't wait for the transfer: if this message is lost, an election timeout has the same effect.
             if let successor = bestSuccessor(),
                 leadership?.peers.first(where: { $0.id == successor })?.match
                     == log.lastIndex

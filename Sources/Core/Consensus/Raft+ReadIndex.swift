@@ -3,24 +3,25 @@ import Primitives
 // Linearizable reads without entries in the log (thesis 6.4).
 
 extension Raft {
-    /// A read has begun here.
+    /// Starts a local read.
     mutating func read(_ token: UInt64, into effects: inout [Effect]) {
         if role == .leader { return addRead(ReadRounds.Request(from: nil, token: token), into: &effects) }
-        // To ask is to say that one follows no later leader, which a node that abstains can't know.
+        // A read index request implies that the sender has seen no later leader, which an abstaining node
+        // can't guarantee.
         guard role == .follower, leader != nil, !abstains, forwardedReads.count < options.maxOpenReads else {
             return effects.append(.readFailed(token: token))
         }
         forwardedReads.add(token)
     }
 
-    /// A follower's reads have begun.
+    /// Handles a follower's read index request.
     mutating func receiveReadIndexRequest(_ token: UInt64, from node: NodeID, into effects: inout [Effect]) {
         guard role == .leader else {
             return send(.readIndexResponse(token: token, index: nil), to: node, into: &effects)
         }
-        // The question itself shows that its sender had not left this term when it asked, which was after its
-        // reads began. Where sender and leader are a quorum, no other leader had been elected by then, and
-        // nothing that this leader has not committed was acknowledged: the answer needs no heartbeats.
+        // The request shows that its sender was still in this term after its reads began. If the sender and
+        // the leader form a quorum, no other leader had been elected by then, and no write was acknowledged
+        // that this leader has not committed. So no heartbeat round is needed.
         var areQuorum = configuration.quorum.isReached { $0 == id || $0 == node }
         if isPlanted(.answersQuestionAlone) { areQuorum = true }
         if isReady, areQuorum {
@@ -36,7 +37,8 @@ extension Raft {
         leadership?.reads.add(request)
     }
 
-    /// At the end of a turn: a leader begins a round for the reads that wait, a follower asks its leader.
+    /// Called on flush: a leader starts a heartbeat round for the waiting reads, and a follower forwards them
+    /// to its leader.
     mutating func beginReads(at now: Instant, into effects: inout [Effect]) {
         if let leader,
             let number = forwardedReads.takeGroup(deadline: now + options.electionTimeout.upperBound)
@@ -45,7 +47,7 @@ extension Raft {
         }
         // Thesis 6.4: "If the leader has not yet marked an entry from its current term committed, it waits
         // until it has done so. […] The leader saves its current commit index in a local variable readIndex."
-        finishReads(into: &effects)  // A change of members may have made the quorum smaller.
+        finishReads(into: &effects)  // A membership change may have shrunk the quorum.
         var hasCommittedInTerm = isReady
         if isPlanted(.readsBeforeNoop) { hasCommittedInTerm = true }
         guard hasCommittedInTerm, leadership?.reads.canBegin == true else { return }
@@ -57,7 +59,7 @@ extension Raft {
         finishReads(into: &effects)
     }
 
-    /// Answers the reads of the round under way if a quorum has acknowledged it.
+    /// Completes the reads of the current round if a quorum has acknowledged it.
     mutating func finishReads(into effects: inout [Effect]) {
         guard isRoundConfirmed, let index = leadership?.reads.index else { return }
         for request in leadership?.reads.takeUnderway() ?? [] { answer(request, index, into: &effects) }
@@ -88,8 +90,8 @@ extension Raft {
         }
     }
 
-    /// Takes in the leader's answer. The term is still the one of the question, or the reads would have
-    /// failed already.
+    /// Handles the leader's read index response. The term has not changed since the request, or the reads
+    /// would have failed already.
     mutating func receiveReadIndexResponse(
         _ number: UInt64, _ index: LogIndex?, from node: NodeID, into effects: inout [Effect]
     ) {

@@ -1,26 +1,25 @@
 public import Primitives
 
-// What a node remembers of the others. It keeps that in memory only, and notes it where a role or a term
-// ends, or with a vote: one whose disk was put back from an older copy can be told that it has forgotten
-// something.
+// The last known state of each peer, used to detect a peer whose disk was restored from an older copy. It is
+// kept in memory only, and recorded on votes and when a role or term ends.
 
-/// The least that another node must hold when it starts again.
+/// The minimum state that a peer must still have after a restart.
 public struct Recollection: Sendable, Equatable {
-    /// The latest term in which it spoke.
+    /// The latest term in which the peer sent a message.
     public var term: Term
-    /// Up to where it acknowledged this node's log, which led in that term; zero if it did not.
+    /// The last index that the peer acknowledged to this node as that term's leader, or zero.
     public var held = LogIndex.zero
-    /// Whether this node had its vote in that term.
+    /// Whether the peer voted for this node in that term.
     public var hasVoted = false
 
-    /// Makes a recollection with these parts.
+    /// Creates a peer state.
     public init(term: Term, held: LogIndex = .zero, hasVoted: Bool = false) {
         self.term = term
         self.held = held
         self.hasVoted = hasVoted
     }
 
-    /// Both together; of an earlier term nothing matters any more.
+    /// Merges two states. The one with the earlier term is discarded.
     func joined(with other: Recollection) -> Recollection {
         guard term == other.term else { return term > other.term ? self : other }
         return Recollection(
@@ -29,17 +28,17 @@ public struct Recollection: Sendable, Equatable {
 }
 
 extension Raft {
-    /// What this node remembers of another one since it started; nil if nothing.
+    /// Returns the last known state of `node`, or nil if none was recorded since this node started.
     public func recollection(of node: NodeID) -> Recollection? {
         let kept = remembered.first { $0.node == node }?.recollection
         guard let present = presentRecollection(of: node) else { return kept }
         return kept?.joined(with: present) ?? present
     }
 
-    /// Whether this node can't be the one that `peer` remembers so: it has forgotten something.
+    /// Whether this node has lost state that `peer` knows it once had.
     ///
-    /// No term leaves a node before it is durable, and what was acknowledged to the leader of a term stays
-    /// for as long as that term does. So it is never said of a node that has lost nothing.
+    /// There are no false positives: a term is never sent before it is durable, and entries acknowledged to a
+    /// term's leader are kept for the whole term.
     public func hasForgotten(_ known: Recollection, of peer: NodeID) -> Bool {
         guard known.term == term else { return known.term > term }
         return known.held > log.lastIndex || (known.hasVoted && vote != peer)
@@ -53,7 +52,7 @@ extension Raft {
         }
     }
 
-    /// What is known from the present term, which is about to end or goes on.
+    /// Returns the state of `node` as known in the current term.
     private func presentRecollection(of node: NodeID) -> Recollection? {
         if node == leader, node != id { return Recollection(term: term) }
         guard let leadership, let place = leadership.place(of: node),
@@ -62,7 +61,7 @@ extension Raft {
         return Recollection(term: term, held: leadership.peers[place].match)
     }
 
-    /// Keeps what is known from the present term, which or whose leader is about to change.
+    /// Records the peers' states before the term or the leader changes.
     mutating func rememberPresent() {
         for node in configuration.members where node != id {
             if let present = presentRecollection(of: node) { remember(node, present) }

@@ -1,16 +1,16 @@
 import Primitives
 
-// A leader's part in replication: what goes to each peer, what comes back, and when an entry is committed.
+// The leader's side of replication: sending entries, handling responses and advancing the commit index.
 
 extension Raft {
-    /// Sends each peer what its progress allows.
+    /// Sends each peer as many entries as its flow control allows.
     mutating func replicateToAll(at now: Instant, into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
         for place in 0..<count { replicate(to: place, at: now, into: &effects) }
     }
 
     /// Thesis, figure 3.1: "If last log index ≥ nextIndex for a follower: send AppendEntries RPC with log
-    /// entries starting at nextIndex"; ahead of the answers as in 10.2.1.
+    /// entries starting at nextIndex"; pipelined as in 10.2.1.
     private mutating func replicate(to place: Int, at now: Instant, into effects: inout [Effect]) {
         while true {
             switch nextStep(for: place) {
@@ -37,8 +37,8 @@ extension Raft {
         case stream(Replicate, bytes: Int, sizeIsKnown: Bool)
     }
 
-    /// What the peer at `place` is to be sent now. Apart from what notes it, so that no copy of the peer is
-    /// alive then.
+    /// Decides what to send the peer at `peerIndex`. Separate from the code that records it, so that no copy
+    /// of the peer is alive during the mutation.
     private func nextStep(for place: Int) -> ReplicationStep {
         guard let peer = leadership?.peers[place], mayReplicate(to: peer) else { return .wait }
         guard let previousTerm = log.term(at: peer.next.previous) else { return .snapshot }
@@ -64,7 +64,7 @@ extension Raft {
         }
     }
 
-    /// Takes in a peer's answer to an append or to a snapshot reference.
+    /// Handles a peer's response to an append or a snapshot reference.
     mutating func receiveAppendResponse(
         _ response: AppendResponse, from node: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -79,8 +79,8 @@ extension Raft {
             if isNews && index > commit { leadership?.mayCommit = true }
             if isNews { continueTransfer(with: node, into: &effects) }
         case .rejected(let hint, let last):
-            // "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry": past all
-            // that cannot match, for the follower's hint is the last position where it may (paper, section
+            // "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry". Skip all
+            // entries that can't match: the follower's hint is the last position that can (paper, section
             // 5.3).
             let retry = log.lastPosition(notAfter: hint).index.next
             if last == AppendResponse.forgotten { leadership?.peers[place].forgot(retry: retry) }
@@ -88,7 +88,8 @@ extension Raft {
         }
     }
 
-    /// Takes in a peer's answer to a heartbeat: it lives, so what it has not answered for long is lost.
+    /// Handles a heartbeat response. The peer is alive, so appends that have long been unacknowledged were
+    /// lost.
     mutating func receiveHeartbeatResponse(
         round: UInt64, from node: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -96,13 +97,14 @@ extension Raft {
         leadership?.peers[place].heard(at: now)
         let patience = options.heartbeatInterval * 2
         leadership?.peers[place].retryIfLate(patience, at: now)
-        // A round that has not begun can't have been answered.
+        // A peer can't acknowledge a round that has not begun.
         leadership?.peers[place].acknowledged(round: min(round, begun))
         finishReads(into: &effects)
     }
 
     /// Thesis, figure 3.1: "If there exists an N such that N > commitIndex, a majority of matchIndex[i] ≥ N,
-    /// and log[N].term == currentTerm: set commitIndex = N". The leader itself has what is durable here.
+    /// and log[N].term == currentTerm: set commitIndex = N". The leader's own match index is its durable
+    /// index.
     mutating func advanceLeaderCommit(at now: Instant, into effects: inout [Effect]) {
         guard let leadership, leadership.mayCommit else { return }
         self.leadership?.mayCommit = false
@@ -125,7 +127,7 @@ extension Raft {
         }
     }
 
-    /// Tells each peer that holds more committed entries than it knows of, unless an append has just done so.
+    /// Sends the new commit index to each peer that has the entries but has not been sent that index.
     mutating func sendCommitNews(into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
         for place in 0..<count {
@@ -145,13 +147,13 @@ extension Raft {
         send(.heartbeat(heartbeat), to: peer.id, into: &effects)
     }
 
-    /// Sends every peer a sign of life, with the number of the latest read round.
+    /// Sends every peer a heartbeat with the latest read round.
     mutating func sendHeartbeats(into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
         for place in 0..<count { sendHeartbeat(to: place, into: &effects) }
     }
 
-    /// What a leader does when its deadline has come.
+    /// Handles the leader's deadline.
     mutating func leaderTimeout(at now: Instant, into effects: inout [Effect]) {
         expireTransfer(at: now, into: &effects)
         yieldOffice(at: now, into: &effects)

@@ -1,11 +1,10 @@
 import Primitives
 
-// Log compaction (thesis, chapter 5). The content of a checkpoint never passes through here: a leader names
-// it, and the follower's owner fetches it.
+// Log compaction (thesis, chapter 5). Raft never handles a checkpoint's contents: the leader sends a
+// reference, and the follower's caller fetches it.
 
 extension Raft {
-    /// The owner has a new checkpoint, or has dropped entries from the front of the log. What comes late is
-    /// ignored.
+    /// Records a new checkpoint or a compaction of the log. Stale reports are ignored.
     mutating func compacted(_ reference: SnapshotReference, firstIndex: LogIndex) {
         let index = reference.position.index
         var isNewer = index > snapshot.position.index
@@ -13,7 +12,7 @@ extension Raft {
         if isNewer && index <= commit { snapshot = reference }
         let first = max(firstIndex, LogIndex.zero.next)
         log.compact(upTo: min(first.previous, snapshot.position.index))
-        // What is committed is never reverted, so of the committed configurations only the last matters.
+        // Committed configurations are never reverted, so only the last one matters.
         while configurations.count > 1, configurations[1].index <= commit { configurations.removeFirst() }
     }
 
@@ -25,7 +24,8 @@ extension Raft {
         send(.installSnapshot(snapshot), to: node, into: &effects)
     }
 
-    /// The leader no longer has what this node needs.
+    /// Handles a snapshot reference, which the leader sends when it has compacted entries that this node
+    /// needs.
     mutating func receiveInstallSnapshot(
         _ reference: SnapshotReference, from sender: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -41,13 +41,13 @@ extension Raft {
             commit = position.index
             return
         }
-        // A repetition, or a newer checkpoint of the same leader: the fetch under way goes on.
+        // A duplicate, or a newer checkpoint from the same leader: let the current fetch continue.
         if let fetch, fetch.from == sender { return }
         fetch = (reference, sender)
         effects.append(.fetchSnapshot(reference, from: sender))
     }
 
-    /// The fetched checkpoint is durable.
+    /// Handles a fetched checkpoint that is now durable.
     mutating func snapshotInstalled(_ reference: SnapshotReference, into effects: inout [Effect]) {
         if fetch?.reference == reference { fetch = nil }
         let position = reference.position
@@ -70,7 +70,7 @@ extension Raft {
         if role == .follower, let leader { acknowledge(upTo: commit, position, to: leader, into: &effects) }
     }
 
-    /// The checkpoint could not be had. The leader will name one again, since no answer comes.
+    /// Handles a failed fetch. The leader gets no response, so it will send a reference again.
     mutating func snapshotFailed(_ reference: SnapshotReference) {
         if fetch?.reference == reference { fetch = nil }
     }

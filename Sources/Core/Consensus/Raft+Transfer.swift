@@ -1,9 +1,9 @@
 import Primitives
 
-// Handing over leadership (thesis 3.10).
+// Leadership transfer (thesis 3.10).
 
 extension Raft {
-    /// Begins to hand leadership to `target`, or to the voter that holds most of the log.
+    /// Starts a leadership transfer to `target`, or to the most up-to-date voter.
     mutating func transferLeadership(
         to target: NodeID?, isHurried: Bool = false, at now: Instant, into effects: inout [Effect]
     ) {
@@ -25,8 +25,8 @@ extension Raft {
         resumeTransfer(into: &effects)
     }
 
-    /// The voter that holds most of the log; of several, the one heard last; of those, the one with the
-    /// lowest number.
+    /// Returns the voter with the highest match index. Ties go to the most recent contact, then to the lowest
+    /// ID.
     func bestSuccessor(among isFit: (Progress) -> Bool = { _ in true }) -> NodeID? {
         var best: Progress?
         for peer in leadership?.peers ?? [] where configuration.voters.contains(peer.id) && isFit(peer) {
@@ -42,13 +42,13 @@ extension Raft {
         return best?.id
     }
 
-    /// `node` holds more than it did: if it is the target, it may be ready.
+    /// Resumes the transfer if `node`, whose match index has advanced, is its target.
     mutating func continueTransfer(with node: NodeID, into effects: inout [Effect]) {
         if leadership?.transfer?.target == node { resumeTransfer(into: &effects) }
     }
 
     /// "The prior leader fully updates the target server's log to match its own […]. The prior leader sends a
-    /// TimeoutNow request to the target server." Repeated with the heartbeats, since it may get lost.
+    /// TimeoutNow request to the target server." Repeated with each heartbeat, because it may be lost.
     mutating func resumeTransfer(into effects: inout [Effect]) {
         guard let leadership, let transfer = leadership.transfer,
             let place = leadership.place(of: transfer.target),
@@ -57,7 +57,7 @@ extension Raft {
         send(.timeoutNow, to: transfer.target, into: &effects)
     }
 
-    /// Gives up a transfer whose time is over.
+    /// Aborts a transfer that has timed out.
     mutating func expireTransfer(at now: Instant, into effects: inout [Effect]) {
         guard let transfer = leadership?.transfer, now >= transfer.deadline else { return }
         leadership?.transfer = nil
@@ -65,8 +65,8 @@ extension Raft {
         effects.append(.transferEnded(target: transfer.target, .timedOut))
     }
 
-    /// The leader hands over to this node: "the target server starts a new election", without a pre-vote,
-    /// since it is meant to replace a living leader. One that should not lead lets that time out.
+    /// Handles a transfer to this node: "the target server starts a new election", without a pre-vote,
+    /// because it replaces a live leader. A node that should not lead lets the transfer time out.
     mutating func receiveTimeoutNow(from node: NodeID, at now: Instant, into effects: inout [Effect]) {
         guard role == .follower, node == leader, isPromotable, !isHampered else { return }
         startElection(because: .transfer(from: node), isTransfer: true, at: now, into: &effects)

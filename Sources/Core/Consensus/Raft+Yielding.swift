@@ -1,11 +1,11 @@
 import Primitives
 
-// A node whose disk has no room, or does not answer, can follow as far as that goes, but should not lead: so
-// it hands over to the others in turn, and lets them stand first. It leads all the same if none of them does.
-// A leader whose line can't carry what is written hands over, too.
+// A node whose disk is full or unresponsive should not lead. It tries to transfer leadership to each peer in
+// turn, and lets its peers campaign first. It still leads if none of them does. A leader whose link is
+// saturated also transfers leadership.
 
 extension Raft {
-    /// The disk keeps the node from its part, or does so no longer.
+    /// Records whether storage is degraded.
     mutating func hampered(_ isHampered: Bool, at now: Instant, into effects: inout [Effect]) {
         guard isHampered != self.isHampered else { return }
         self.isHampered = isHampered
@@ -16,7 +16,7 @@ extension Raft {
         yieldOffice(at: now, into: &effects)
     }
 
-    /// Begins to hand over to the next peer that may take it, if this node should not lead.
+    /// Starts a transfer to the next eligible peer if this leader's storage is degraded.
     mutating func yieldOffice(at now: Instant, into effects: inout [Effect]) {
         guard isHampered, let leadership, leadership.transfer == nil, now >= leadership.yieldsAt else {
             return
@@ -25,7 +25,7 @@ extension Raft {
             peer.match >= commit && isHeard(peer, at: now) && !leadership.passedOver.contains(peer.id)
         }
         if let heir { return transferLeadership(to: heir, at: now, into: &effects) }
-        // All have had their turn, or can't be reached.
+        // Every peer has been tried or is unreachable.
         let nextTry = now + options.electionTimeout.upperBound * 10
         self.leadership?.isLastResort = true
         self.leadership?.passedOver = []
@@ -36,7 +36,7 @@ extension Raft {
         peer.lastContact.map { now - $0 < options.electionTimeout.upperBound } ?? false
     }
 
-    /// Whether the node lets the others stand for election first. It does so once for each leader it loses.
+    /// Delays this node's campaign so that others go first, once per lost leader. Returns whether it did.
     mutating func givesWay(at now: Instant) -> Bool {
         guard isHampered, !hasGivenWay, configuration.voters != [id] else { return false }
         hasGivenWay = true
@@ -44,10 +44,9 @@ extension Raft {
         return true
     }
 
-    /// The leader's line can't carry what is written: if the others can do without this node, one of them
-    /// takes over; the one that handed over to it, perhaps for the same reason, only if no other holds what
-    /// is committed. It may be no better off: so that leadership doesn't go to and fro where all lines are
-    /// thin, a node does this once in a long time.
+    /// Transfers leadership because this leader's link is saturated, provided that the peers form a quorum
+    /// without it. The previous leader, which may have had the same problem, is chosen only if no other peer
+    /// has all committed entries. A cooldown keeps leadership from flapping when all links are slow.
     mutating func overtaken(at now: Instant, into effects: inout [Effect]) {
         guard let leadership, leadership.transfer == nil, now >= staysUntil else { return }
         let canDoWithout = configuration.quorum.isReached { node in

@@ -1,25 +1,26 @@
 public import Primitives
 
-/// One node's part in the Raft consensus algorithm (Ongaro, "Consensus: Bridging Theory and Practice", 2014).
+/// One node's state in the Raft consensus algorithm (Ongaro, "Consensus: Bridging Theory and Practice",
+/// 2014).
 ///
-/// A value without I/O, clock or randomness of its own: it is told of events and says what is to be done
-/// about them. The owner works in turns: it steps all events that have come, flushes once, and carries out
-/// the effects in order. How this differs from the thesis is told in `Consensus.docc/Consensus.md`.
+/// A deterministic value type without I/O or a clock: it consumes events and emits effects. In each loop
+/// iteration the caller steps all pending events, flushes once, and performs the effects in order.
+/// `Consensus.docc/Consensus.md` lists the differences from the thesis.
 public struct Raft: Sendable {
     let options: Options
     var generator: SeededGenerator
     private let inPlace = KeptInPlace()
 
-    /// What the node is doing.
+    /// The node's current role.
     public internal(set) var role = Role.follower
-    /// The current term. Never goes back.
+    /// The current term. Never decreases.
     public internal(set) var term: Term
-    /// Whom the node voted for in this term.
+    /// The candidate that the node voted for in this term.
     public internal(set) var vote: NodeID?
-    /// The last index known to be committed. Never goes back. Invariant: `snapshot.position.index <= commit
+    /// The last index known to be committed. Never decreases. Invariant: `snapshot.position.index <= commit
     /// <= lastIndex`.
     public internal(set) var commit: LogIndex
-    /// The commit index the owner was told.
+    /// The commit index last reported to the caller.
     var announcedCommit: LogIndex
     /// The leader of this term, if known.
     public internal(set) var leader: NodeID?
@@ -34,58 +35,59 @@ public struct Raft: Sendable {
     /// committed.
     var configurations: [PlacedConfiguration]
 
-    /// When to start a pre-vote, or to try again. Of no meaning in a leader.
+    /// When to start or retry a pre-vote. Unused by a leader.
     var electionDeadline: Instant
-    /// When the leader was last heard; nil if that is no reason any more to refuse a vote.
+    /// The time of the last contact with the leader; nil if that is no longer a reason to reject a vote.
     var leaderContact: Instant?
-    /// Whether the node may have forgotten what it promised, see ``Restored/abstains``.
+    /// Whether the node may have lost votes or acknowledged entries; see ``Restored/abstains``.
     public internal(set) var abstains: Bool
-    /// Whether the disk keeps the node from its part, see ``Event/hampered(_:)``.
+    /// Whether the disk is full or unresponsive; see ``Event/storageDegraded(_:)``.
     public internal(set) var isHampered = false
     /// Whether the node avoids leading, see ``Event/outOfService``.
     public internal(set) var isOutOfService = false
-    /// Since when it has, while out of service and without a leader, rejected candidates with shorter logs.
+    /// When this node, out of service and without a leader, began to reject candidates with shorter logs.
     var blocksElectionsSince: Instant?
     /// Whether it campaigns although it is out of service, because no other node can win.
     var mustPassOnLog = false
     /// The peers that are known to be out of service, and so would not accept leadership.
     public internal(set) var outOfServicePeers: [NodeID] = []
-    /// Until when the node does not leave its office for a better line, since it has done so, nor hurries to
-    /// have it back.
+    /// The end of the cooldown after a transfer caused by a saturated link. Until then the node neither
+    /// repeats such a transfer nor campaigns early to regain leadership.
     var staysUntil = Instant.zero
-    /// Who handed leadership over to this node when it last stood for election.
+    /// The leader that transferred leadership to this node in its last election, if any.
     var predecessor: NodeID?
-    /// Whether the node has let others stand first since it last knew a leader.
+    /// Whether the node has delayed a campaign since it last knew a leader.
     var hasGivenWay = false
-    /// Up to where the log is known to be that of the present leader. Kept only while the node abstains.
+    /// The last index known to match the current leader's log. Maintained only while the node abstains.
     var heldOfLeader = LogIndex.zero
-    /// What another node knows to be committed: who has less may not lead.
+    /// A position that another node knows to be committed. A node whose log is behind it must not lead.
     var floor = LogPosition.origin
-    /// Who wants a vote that this node may soon have, and since when: the latest question of each.
+    /// The latest deferred vote request of each candidate, with its arrival time.
     var postponed: [(question: Message, since: Instant)] = []
-    /// What was heard of the others, see ``recollection(of:)``.
+    /// The recorded peer states; see ``lastKnownState(of:)``.
     var remembered: [(node: NodeID, recollection: Recollection)] = []
     /// Whether the election deadline was set because the leader's connections have closed.
     var isLeaderDisconnected = false
-    /// The checkpoint that is being fetched, and from whom.
+    /// The checkpoint that is being fetched, and its source.
     var fetch: (reference: SnapshotReference, from: NodeID)?
-    /// Invariant: empty but in a follower that knows its leader.
+    /// Invariant: empty except in a follower that knows its leader.
     var forwardedReads: ForwardedReads
     /// Invariant: exists in candidates and pre-candidates only.
     var candidacy: Candidacy?
     /// Invariant: exists in a leader only.
     var leadership: Leadership?
 
-    /// Starts a node, as a follower, from what it had made durable. `seed` must differ between nodes and
-    /// between starts.
+    /// Starts a node as a follower from its durable state. `seed` must differ between nodes and between
+    /// starts.
     ///
-    /// Stops the process if `restored` contradicts itself, see ``Restored``.
+    /// Traps if `restored` is inconsistent; see ``Restored``.
     public init(options: Options, restored: Restored, seed: UInt64, now: Instant) {
         options.check()
         let base = restored.snapshot.position
         let log = restored.log
         precondition(
-            log.contains(base), "the log \(log.base)...\(log.last) does not hold the snapshot's \(base)")
+            log.contains(base),
+            "the log \(log.base)...\(log.last) does not contain the snapshot position \(base)")
         precondition(
             restored.hardState.commit <= log.lastIndex,
             "the log ends at \(log.last), before the commit index \(restored.hardState.commit)")
@@ -95,8 +97,8 @@ public struct Raft: Sendable {
         snapshot = restored.snapshot
         abstains = restored.abstains
         durability = Durability(hardState: restored.hardState, lastIndex: log.lastIndex)
-        // A snapshot may become durable before the term it was sent in. No vote was given in that term,
-        // because votes wait for the term.
+        // A snapshot may become durable before the term in which it was sent. The node can't have voted in
+        // that term, because a vote waits until its term is durable.
         term = max(restored.hardState.term, log.last.term)
         vote = term == restored.hardState.term ? restored.hardState.vote : nil
         commit = max(restored.hardState.commit, base.index)
@@ -109,15 +111,16 @@ public struct Raft: Sendable {
         electionDeadline = now
         if term != restored.hardState.term { durability.noteHardState() }
         if configuration.voters != [id] {
-            // Where all start again nobody leads, and to ask disturbs no leader.
+            // After a full cluster restart there is no leader, and an early pre-vote does not disrupt an
+            // existing one.
             let wait = term == .zero ? options.electionTimeout : options.campaignTimeout
             electionDeadline = now + generator.next(in: wait)
         }
         if isPlanted(.restartsAsleep), term > .zero { electionDeadline = .never }
     }
 
-    /// Takes in one event and appends what is to be done about it to `effects`. ``flush(at:into:)`` must
-    /// follow before the owner waits again.
+    /// Handles one event and appends the resulting effects to `effects`. Call ``flush(at:into:)`` before
+    /// waiting for more events.
     public mutating func step(_ event: Event, at now: Instant, into effects: inout [Effect]) {
         switch event {
         case .timeout: timeout(at: now, into: &effects)
@@ -145,8 +148,8 @@ public struct Raft: Sendable {
     /// Makes the next flush write the commit index, even if nothing else has changed.
     public mutating func persistCommit() { durability.noteHardState() }
 
-    /// Ends the owner's turn: one persist for all that was appended in it, what there is to replicate, a read
-    /// round, and news of the commit index.
+    /// Ends a loop iteration. Emits one persist for everything appended, pending replication, a read round
+    /// and commit index updates.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         advanceLeaderCommit(at: now, into: &effects)
         if isOutOfService, role == .leader { handOverPassedLog(at: now, into: &effects) }
@@ -164,7 +167,7 @@ public struct Raft: Sendable {
         assertInvariants()
     }
 
-    /// When `.timeout` is due; may move either way with each step.
+    /// When `.timeout` is due. Each step may move it earlier or later.
     public var deadline: Instant {
         if let leadership {
             return min(leadership.nextHeartbeat, leadership.transfer?.deadline ?? .never)
@@ -180,7 +183,7 @@ public struct Raft: Sendable {
         if isPromotable && now >= electionDeadline { electionTimeout(at: now, into: &effects) }
     }
 
-    /// A node counts its own vote and its own entries like those of others: when they are durable (thesis
+    /// A node counts its own vote and entries only once they are durable, as it does for peers (thesis
     /// 10.2.1: "the leader may even commit an entry before it has been written to its own disk").
     private mutating func persisted(_ sequence: UInt64, at now: Instant, into effects: inout [Effect]) {
         durability.persisted(sequence)
@@ -196,8 +199,7 @@ public struct Raft: Sendable {
 extension Raft {
     mutating func receive(_ message: Message, at now: Instant, into effects: inout [Effect]) {
         guard message.to == id, message.isWellFormed else { return }
-        // A pre-vote speaks of a term that does not exist yet, so it takes no part in the comparison of
-        // terms.
+        // A pre-vote carries a term that does not exist yet, so it is exempt from the term comparison.
         switch message.body {
         case .voteRequest(let request) where request.isPreVote:
             return receivePreVoteRequest(request, message, at: now, into: &effects)
@@ -213,7 +215,7 @@ extension Raft {
         dispatch(message, at: now, into: &effects)
     }
 
-    /// Hands a message of this term to the one that deals with it.
+    /// Dispatches a message of the current term to its handler.
     private mutating func dispatch(_ message: Message, at now: Instant, into effects: inout [Effect]) {
         switch message.body {
         case .append(let append): receiveAppend(append, from: message.from, at: now, into: &effects)
@@ -263,8 +265,8 @@ extension Raft {
         return true
     }
 
-    /// Thesis, figure 3.1: "Reply false if term < currentTerm". The answer tells an old leader or candidate
-    /// of the new term; anything else that is late is of no use.
+    /// Thesis, figure 3.1: "Reply false if term < currentTerm". The response informs an old leader or
+    /// candidate of the new term. Other stale messages are dropped.
     private mutating func receiveStale(_ message: Message, into effects: inout [Effect]) {
         switch message.body {
         case .append, .heartbeat, .installSnapshot:
@@ -279,8 +281,7 @@ extension Raft {
         }
     }
 
-    /// Sends a message that promises nothing but its term: at once if the term is durable, else as soon as it
-    /// is.
+    /// Sends a message that depends only on the term, as soon as the term is durable.
     mutating func send(
         _ body: Message.Body, to node: NodeID, term other: Term? = nil, into effects: inout [Effect]
     ) {
@@ -290,7 +291,7 @@ extension Raft {
         if mayLeave { effects.append(.send(message)) } else { durability.append(message) }
     }
 
-    /// Sends a message when all that was persisted and appended so far is durable.
+    /// Sends a message once all pending writes are durable.
     mutating func sendWhenDurable(_ body: Message.Body, to node: NodeID) {
         durability.append(Message(from: id, to: node, term: term, body: body))
     }
@@ -299,8 +300,8 @@ extension Raft {
 // MARK: Roles
 
 extension Raft {
-    /// The one place where role, term and leader change. Clears what belongs to the role that ends, and what
-    /// was about to be said in a term that ends.
+    /// The only function that changes the role, term or leader. Clears the old role's state and the old
+    /// term's queued messages.
     mutating func enter(
         _ newRole: Role, _ newTerm: Term, _ newLeader: NodeID?, because reason: Transition.Reason,
         at now: Instant,
@@ -329,7 +330,7 @@ extension Raft {
         leader = newLeader
         if newLeader != nil { hasGivenWay = false }
         candidacy = nil
-        // A candidate that tries again and again is not worth a line each time.
+        // Don't report a transition for each retry of a candidate.
         if isNews {
             assert(reason.cause.leads(from: oldRole, to: newRole), "\(oldRole) to \(newRole): \(reason)")
             let transition = Transition(
@@ -352,8 +353,8 @@ extension Raft {
         self.leadership = nil
     }
 
-    /// A message has come from `node` that only the leader of this term sends. Returns false if another one
-    /// is known to lead, which no honest node would bring about.
+    /// Follows `node`, which sent a message that only this term's leader sends. Returns false if a different
+    /// leader is known, which can't happen among correct nodes.
     mutating func follow(_ node: NodeID, at now: Instant, into effects: inout [Effect]) -> Bool {
         guard role != .leader, leader == nil || leader == node else { return false }
         // Thesis, figure 3.1: "If AppendEntries RPC received from new leader: convert to follower".

@@ -1,16 +1,15 @@
 import Primitives
 
-/// A leader's reads: those that wait for the next round, and those whose round is under way (thesis 6.4: one
-/// round of heartbeats serves any number of reads that have accumulated).
+/// A leader's pending reads: those waiting for the next round and those in the current round (thesis 6.4: one
+/// round of heartbeats serves all reads that have accumulated).
 struct ReadRounds: Sendable {
     struct Request: Sendable {
-        /// The follower that asks, or nil for the leader's own owner.
+        /// The requesting follower, or nil for a local read.
         let from: NodeID?
         let token: UInt64
     }
 
-    /// The number of the latest round in this term. A read is only answered by a round that began after it
-    /// came.
+    /// The latest round in this term. A read is only served by a round that began after it arrived.
     private(set) var number: UInt64 = 0
     /// The commit index when the round began.
     private(set) var index = LogIndex.zero
@@ -21,31 +20,31 @@ struct ReadRounds: Sendable {
     var isUnderway: Bool { !underway.isEmpty }
     var canBegin: Bool { underway.isEmpty && !waiting.isEmpty }
 
-    /// Takes a read for the next round.
+    /// Queues a read for the next round.
     mutating func add(_ request: Request) { waiting.append(request) }
 
-    /// Begins a round for all that wait.
+    /// Starts a round for all waiting reads.
     mutating func begin(at commit: LogIndex) {
         number += 1
         index = commit
         swap(&waiting, &underway)
     }
 
-    /// Ends the round and hands over its reads.
+    /// Ends the round and returns its reads.
     mutating func takeUnderway() -> [Request] {
         defer { underway = [] }
         return underway
     }
 
-    /// Calls `answer` for each read that will not be answered.
+    /// Calls `fail` for each pending read.
     func abandon(_ answer: (Request) -> Void) {
         for request in underway { answer(request) }
         for request in waiting { answer(request) }
     }
 }
 
-/// A follower's reads: those of this turn, and those it has asked the leader about, a request for each
-/// turn's.
+/// A follower's pending reads: those of this loop iteration, and those forwarded to the leader in one request
+/// per iteration.
 struct ForwardedReads: Sendable {
     struct Group: Sendable {
         let number: UInt64
@@ -53,7 +52,8 @@ struct ForwardedReads: Sendable {
         let deadline: Instant
     }
 
-    /// Numbers begin at random, so that an answer to a request from before a restart matches none.
+    /// Numbering starts at a random value, so that a response to a request from before a restart matches
+    /// nothing.
     private var lastNumber: UInt64
     private(set) var waiting: [UInt64] = []
     private(set) var groups: [Group] = []
@@ -77,7 +77,7 @@ struct ForwardedReads: Sendable {
         return lastNumber
     }
 
-    /// Takes out the group with this number.
+    /// Removes the group with this number and returns its tokens.
     mutating func remove(_ number: UInt64) -> [UInt64]? {
         guard let place = groups.firstIndex(where: { $0.number == number }) else { return nil }
         let tokens = groups.remove(at: place).tokens
@@ -85,13 +85,13 @@ struct ForwardedReads: Sendable {
         return tokens
     }
 
-    /// Takes out the first group whose deadline has passed.
+    /// Removes the first group if its deadline has passed, and returns its tokens.
     mutating func removeExpired(at now: Instant) -> [UInt64]? {
         guard let first = groups.first, first.deadline <= now else { return nil }
         return remove(first.number)
     }
 
-    /// Takes out everything.
+    /// Removes and returns all tokens.
     mutating func removeAll() -> [UInt64] {
         let tokens = groups.flatMap(\.tokens) + waiting
         groups = []

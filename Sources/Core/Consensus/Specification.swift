@@ -1,28 +1,28 @@
-// Raft as local states, steps and messages. `Raft.enter` makes sure that it takes no step that is not here.
+// Raft's states, transitions and messages. `Raft.enter` asserts that every transition is listed here.
 
 public import Primitives
 
-/// What a node is doing in its term (thesis, figure 3.3, with the pre-vote of 9.6).
+/// A node's role in its term (thesis, figure 3.3, with the pre-vote of 9.6).
 public enum Role: String, Sendable, CustomStringConvertible, SpecifiedState {
     /// Follows a leader, or waits for one.
     case follower
-    /// Asks whether an election could succeed, without a change of term.
+    /// Checks whether it could win an election, without changing the term.
     case preCandidate
-    /// Stands for election.
+    /// Requests votes.
     case candidate
-    /// Leads.
+    /// Replicates the log.
     case leader
 
     /// The role's name.
     public var description: String { rawValue }
 
-    /// What it means to be in it.
+    /// A description of the state.
     public var meaning: String {
         switch self {
         case .follower: "follows a leader, or waits for one"
-        case .preCandidate: "asks whether an election could succeed, without a change of term"
-        case .candidate: "stands for election in a new term"
-        case .leader: "leads: it alone adds to the log"
+        case .preCandidate: "checks whether it could win an election, without changing the term"
+        case .candidate: "requests votes in a new term"
+        case .leader: "is the only node that appends new entries to the log"
         }
     }
 
@@ -31,7 +31,7 @@ public enum Role: String, Sendable, CustomStringConvertible, SpecifiedState {
 }
 
 extension Transition {
-    /// Why a node changes, whoever brings it about: ``Reason`` tells that too.
+    /// The cause of a transition. Unlike ``Reason``, it does not name the node involved.
     public enum Cause: String, SpecifiedCause {
         case electionTimeout = "election_timeout"
         case electionUndecided = "election_undecided"
@@ -48,27 +48,27 @@ extension Transition {
         case removed
         case outOfService = "out_of_service"
 
-        /// What has to be so.
+        /// The condition that triggers the transition.
         public var condition: String {
             switch self {
-            case .electionTimeout: "a voter heard no leader for an election timeout"
-            case .electionUndecided: "neither won nor lost within the time for a campaign"
-            case .leaderDisconnected: "the leader's connections closed, and it has not been heard since"
+            case .electionTimeout: "a voter had no contact with a leader for an election timeout"
+            case .electionUndecided: "the election was neither won nor lost within the campaign timeout"
+            case .leaderDisconnected: "the connections to the leader closed, with no contact since"
             case .preVoteWon: "a quorum would grant its votes"
             case .preVoteLost: "a quorum would not grant its votes, or another candidate goes first"
-            case .electionWon: "a quorum granted its votes, its own durable"
-            case .electionLost: "a quorum refused its votes"
-            case .laterTerm: "a message came with a later term"
-            case .leaderFound: "the leader of this term, or of a later one, showed itself"
-            case .quorumLost: "no quorum was heard for an election timeout"
-            case .transfer: "the leader handed leadership over to this node"
-            case .heirLacks: "whoever should take over lacks what this node holds"
-            case .removed: "a committed configuration has this node as no voter"
+            case .electionWon: "a quorum granted its votes, and the node's own vote is durable"
+            case .electionLost: "a quorum rejected the vote request"
+            case .laterTerm: "a message with a later term arrived"
+            case .leaderFound: "a message arrived from the leader of this or a later term"
+            case .quorumLost: "the leader had no contact with a quorum for an election timeout"
+            case .transfer: "the leader transferred leadership to this node"
+            case .heirLacks: "the log of the transfer target is behind this node's"
+            case .removed: "this node is not a voter in a committed configuration"
             case .outOfService: "the node's state can't be trusted"
             }
         }
 
-        /// From which roles to which it leads.
+        /// The role transitions that this cause can trigger.
         public var steps: [SpecifiedStep<Role>] {
             switch self {
             case .electionTimeout, .leaderDisconnected, .heirLacks: [.init(.follower, .preCandidate)]
@@ -86,7 +86,7 @@ extension Transition {
 }
 
 extension Message {
-    /// What sort of message it is.
+    /// The kinds of Raft messages.
     public enum Kind: String, SpecifiedMessage {
         case append
         case appendResponse = "append_response"
@@ -101,28 +101,29 @@ extension Message {
         case readIndexRequest = "read_index_request"
         case readIndexResponse = "read_index_response"
 
-        /// What it says.
+        /// A description of the message.
         public var meaning: String {
             switch self {
             case .append: "a leader's entries, and its commit index"
-            case .appendResponse: "up to where the follower holds the leader's log, durably"
-            case .heartbeat: "a leader lives, and asks whether it still leads"
-            case .heartbeatResponse: "the follower hears this leader"
-            case .preVoteRequest: "would you vote for me in the next term?"
-            case .preVoteResponse: "whether it would"
-            case .voteRequest: "vote for me in this term"
-            case .voteResponse: "whether it does"
-            case .installSnapshot: "the entries that you need are gone: fetch this checkpoint"
-            case .timeoutNow: "start an election at once: I hand over to you"
-            case .readIndexRequest: "up to where must I have applied to answer a read?"
-            case .readIndexResponse: "up to there, or: I don't lead"
+            case .appendResponse: "the index up to which the follower's log durably matches the leader's"
+            case .heartbeat: "shows that the leader is alive, and checks that it is still the leader"
+            case .heartbeatResponse: "the follower acknowledges this leader"
+            case .preVoteRequest: "asks whether the receiver would vote for the sender in the next term"
+            case .preVoteResponse: "whether the vote would be granted"
+            case .voteRequest: "requests a vote in this term"
+            case .voteResponse: "whether the vote is granted"
+            case .installSnapshot:
+                "the entries that the follower needs were compacted, so it must fetch this checkpoint"
+            case .timeoutNow: "transfers leadership: the receiver starts an election immediately"
+            case .readIndexRequest: "requests the index that the follower must apply before it serves a read"
+            case .readIndexResponse: "the read index, or none if the sender is not the leader"
             }
         }
     }
 }
 
 extension Message.Body {
-    /// What sort of message it is.
+    /// The kind of the message.
     public var kind: Message.Kind {
         switch self {
         case .append: .append

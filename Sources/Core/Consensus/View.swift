@@ -1,14 +1,14 @@
 public import Primitives
 
-// What may be looked at from outside: `GET /raft`, `GET /members`, and tests.
+// Read-only views of Raft's state, for `GET /raft`, `GET /members` and tests.
 
-/// What a leader knows of a peer.
+/// A leader's view of a peer.
 public struct PeerView: Sendable, Equatable {
     /// How entries are sent to a peer.
     public enum State: String, Sendable, CustomStringConvertible {
-        /// One append at a time, until one is answered.
+        /// One append at a time, until one succeeds.
         case probe
-        /// Appends are sent ahead of the answers.
+        /// Appends are pipelined.
         case replicate
         /// The peer needs a checkpoint first.
         case snapshot
@@ -26,16 +26,16 @@ public struct PeerView: Sendable, Equatable {
     public var next: LogIndex
     /// How entries are sent.
     public var state: State
-    /// Appends sent and not answered.
+    /// The number of unacknowledged appends.
     public var appendsInFlight: Int
-    /// When the peer was last heard in this term; nil if never.
+    /// The time of the peer's last response in this term, if any.
     public var lastContact: Instant?
-    /// Whether it takes part in decisions, as far as that is known: it shows once there was a round of reads.
+    /// Whether the peer is known not to abstain. This is known only after a read round.
     public var confirmsRounds = false
 }
 
 extension Raft {
-    /// The node itself.
+    /// This node's ID.
     public var id: NodeID { options.id }
     /// The index of the last entry.
     public var lastIndex: LogIndex { log.lastIndex }
@@ -43,13 +43,13 @@ extension Raft {
     public var lastPosition: LogPosition { log.last }
     /// The index of the first entry still in the log, or where it will be.
     public var firstIndex: LogIndex { log.firstIndex }
-    /// Up to where this node's own log is durable.
+    /// The last durable index of this node's log.
     public var durableIndex: LogIndex { durability.index }
-    /// Whether the present term and vote are on disk.
+    /// Whether the current term and vote are on disk.
     public var isHardStateDurable: Bool { durability.term == term && durability.vote == vote }
     /// The term, vote and commit index, durable or not.
     public var hardState: HardState { HardState(term: term, vote: vote, commit: commit) }
-    /// The term of the entry at `index`; nil if the log no longer or not yet knows it.
+    /// Returns the term of the entry at `index`, or nil if the index is compacted or past the end.
     public func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
     /// The configuration in use: the latest in the log, committed or not.
@@ -57,7 +57,7 @@ extension Raft {
     /// The index of the entry, or snapshot, that holds the configuration in use.
     public var configurationIndex: LogIndex { configurations[configurations.count - 1].index }
 
-    /// What a leader knows of its peers, in ascending order; empty elsewhere.
+    /// The leader's view of its peers, in ascending order. Empty on other nodes.
     public var peers: [PeerView] {
         (leadership?.peers ?? []).map { peer in
             PeerView(
@@ -67,21 +67,22 @@ extension Raft {
                 lastContact: peer.lastContact, confirmsRounds: peer.confirmsRounds)
         }
     }
-    /// How many rounds of reads there were since this node leads.
+    /// The number of read rounds since this node became leader.
     public var readRounds: UInt64 { leadership?.reads.number ?? 0 }
     /// When this node became leader; nil if it does not lead.
     public var leadingSince: Instant? { leadership?.since }
-    /// Whether this node leads and has committed an entry of its term, so that reads can be answered.
+    /// Whether this node is the leader and has committed an entry of its term, so that it can serve reads.
     public var isReady: Bool { leadership.map { commit >= $0.termStart } ?? false }
-    /// Whom leadership is being handed to.
+    /// The target of the leadership transfer in progress.
     public var transferTarget: NodeID? { leadership?.transfer?.target }
-    /// Whether this node leads although it should not, because none of the others took over.
+    /// Whether this node leads despite degraded storage, because no other node took over.
     public var isLastResort: Bool { leadership?.isLastResort ?? false }
-    /// When a follower last heard its leader; nil if it has none or the connections have closed.
+    /// The time of a follower's last contact with its leader; nil if it has none or the connections have
+    /// closed.
     public var lastLeaderContact: Instant? { leaderContact }
     /// The checkpoint that is being fetched.
     public var fetchedSnapshot: SnapshotReference? { fetch?.reference }
-    /// Reads that wait for an answer.
+    /// The number of pending reads.
     public var openReads: Int { leadership?.reads.count ?? forwardedReads.count }
     /// Payload bytes in the log that are not committed; those from before a restart are not counted.
     public var uncommittedBytes: Int { sizes.bytes(after: commit) }

@@ -1,18 +1,17 @@
 package import Primitives
 
-/// How the backups are that a node keeps.
+/// The status of a node's scheduled backups.
 package struct BackupFigures: Judged {
     private let place: String
     private let interval: Instant.Span
-    /// Why the last one could not be written; nil if it could.
+    /// The reason why the last backup failed, or nil if it succeeded.
     private let failure: String?
-    /// How long ago the last one was written; nil: none since the node started.
+    /// The age of the last backup, or nil if none was written since the node started.
     private let age: Instant.Span?
     private let uptime: Instant.Span
-    /// Why expired backups could not be deleted; nil if they could.
+    /// The reason why expired backups could not be deleted, or nil if there was no failure.
     private let retentionFailure: String?
 
-    /// Backups in a place.
     package init(
         place: String, interval: Instant.Span, failure: String?, age: Instant.Span?, uptime: Instant.Span,
         retentionFailure: String? = nil
@@ -21,7 +20,7 @@ package struct BackupFigures: Judged {
         (self.age, self.uptime, self.retentionFailure) = (age, uptime, retentionFailure)
     }
 
-    /// Whether the next one is late by more than it may take to write.
+    /// Whether the next backup is late by more than the time allowed for writing it.
     package var isOverdue: Bool { (age ?? uptime) > interval + interval + .seconds(60) }
 
     package func findings(by witness: Witness) -> [Finding] { writing(witness) + retention(witness) }
@@ -33,7 +32,7 @@ package struct BackupFigures: Judged {
                 .backupRetentionFailed, .notice,
                 "\(witness.node) can't delete expired backups in \(place): \(retentionFailure).",
                 on: [witness.node], [Fact("place", place)],
-                effect: "Backups go on, and accumulate unless a lifecycle rule expires them.",
+                effect: "Backups continue, and accumulate unless a lifecycle rule expires them.",
                 next: "journalctl -u parley | grep 'expired backups'  # on \(witness.node)")
         ]
     }
@@ -41,10 +40,10 @@ package struct BackupFigures: Judged {
     private func writing(_ witness: Witness) -> [Finding] {
         let wait = age ?? uptime
         guard failure != nil || isOverdue else { return [] }
-        let last = age.map { "the last one is \(words($0)) old" } ?? "there was none since it started"
+        let last = age.map { "the last one is \(words($0)) old" } ?? "there has been none since it started"
         let detail =
             failure.map { "\(witness.node) could not write a backup to \(place): \($0); \(last)." }
-            ?? "\(witness.node) is to write a backup every \(words(interval)), and \(last)."
+            ?? "\(witness.node) should write a backup every \(words(interval)), but \(last)."
         return [
             Finding(
                 failure != nil ? .backupFailed : .backupOverdue, .warning, detail, on: [witness.node],
@@ -53,7 +52,8 @@ package struct BackupFigures: Judged {
                     Fact("place", place), Fact("last_backup", age.map { witness.ago($0) }),
                     Fact("interval_ms", interval),
                 ],
-                effect: "Clients notice nothing; what was written since is lost if all disks are.",
+                effect:
+                    "Clients are not affected, but writes since the last backup are lost if all disks fail.",
                 next: "parley backup take parley.backup --endpoints \(witness.url)")
         ]
     }

@@ -2,7 +2,6 @@ package import Primitives
 
 /// A certificate or CRL that a node uses, and when it expires.
 package struct CertificateFigures: Judged {
-    /// What expires.
     package enum Kind: String {
         case certificate
         case intermediate = "intermediate certificate"
@@ -45,7 +44,7 @@ package struct CertificateFigures: Judged {
     }
 }
 
-/// A CRL that revokes nothing, because its signature does not verify.
+/// A CRL that is ignored because its signature does not verify.
 package struct IgnoredCRLFigures: Judged {
     private let reason: String
 
@@ -62,7 +61,7 @@ package struct IgnoredCRLFigures: Judged {
     }
 }
 
-/// A certificate that others would reject, or changed TLS files that a node has rejected.
+/// A certificate that peers or clients would reject, or changed TLS files that the node failed to reload.
 package struct InvalidCertificateFigures: Judged {
     private let reason: String
     private let isInUse: Bool

@@ -1,14 +1,13 @@
 package import Primitives
 
-/// Requests that were refused within the last minute for no fault of theirs, or because nobody knows who sent
-/// them.
+/// Requests rejected in the last minute because of a server-side condition or failed authentication.
 package struct RefusalFigures: Judged {
-    /// From so many on somebody should know. A few come with each election.
+    /// The minimum count that is reported. Every election causes a few rejections.
     private static let many = 10
 
     private let counts: [String: Int]
 
-    /// How many there were, by their problem codes.
+    /// `counts` is keyed by problem code.
     package init(counts: [String: Int]) { self.counts = counts }
 
     package func findings(by witness: Witness) -> [Finding] {
@@ -19,20 +18,20 @@ package struct RefusalFigures: Judged {
         return [
             Finding(
                 .clientsRefused, .warning,
-                "\(witness.node) refused \(sum) requests within the last minute: \(list(reasons)).",
+                "\(witness.node) rejected \(sum) requests in the last minute: \(list(reasons)).",
                 on: [witness.node], sorted.map { Fact($0.key, $0.value) },
-                effect: "Clients that don't try again have lost these requests.",
+                effect: "These requests are lost unless their clients retry.",
                 next: "curl \(witness.url)/problems/\(first.key)")
         ]
     }
 }
 
-/// Streams of changes whose clients don't read them.
+/// Watches whose clients read too slowly.
 package struct WatcherFigures: Judged {
     private let behind, open: Int
     private let span: Instant.Span
 
-    /// So many of those that are open are behind, and some were all the time for so long.
+    /// `behind` of the `open` watches are lagging, and at least one has been lagging throughout `span`.
     package init(behind: Int, open: Int, for span: Instant.Span) {
         (self.behind, self.open, self.span) = (behind, open, span)
     }
@@ -42,10 +41,10 @@ package struct WatcherFigures: Judged {
         return [
             Finding(
                 .watchersBehind, .warning,
-                "\(behind) of \(open) watches on \(witness.node) don't keep up with the changes.",
+                "\(behind) of \(open) watches on \(witness.node) are not keeping up with the changes.",
                 on: [witness.node], since: witness.ago(span), [Fact("behind", behind), Fact("open", open)],
                 effect:
-                    "Their clients learn late of changes; a watch ends if its next change is compacted away.",
+                    "Their clients see changes late, and a watch ends if its next revision is compacted.",
                 next: "curl -s \(witness.url)/metrics | grep parley_watch")
         ]
     }

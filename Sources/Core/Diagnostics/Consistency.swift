@@ -1,6 +1,6 @@
 package import Primitives
 
-/// What the comparisons of the replicas' states have found.
+/// The results of comparing the replicas' state digests.
 package struct ConsistencyFigures: Judged {
     /// A replica that has not been compared for longer than this is reported.
     private static let maxAge = Instant.Span.seconds(3_600)
@@ -9,7 +9,7 @@ package struct ConsistencyFigures: Judged {
     package var mismatchIndex: LogIndex?
     /// The replicas' digests at that index.
     package var digests: [(node: String, digest: UInt64)] = []
-    /// For how long this replica could have been compared and was not.
+    /// How long this replica has gone unverified while a comparison was possible.
     package var age = Instant.Span.zero
 
     package init() {}
@@ -35,7 +35,8 @@ package struct ConsistencyFigures: Judged {
                     .stateUnverified, .warning,
                     "The state of \(witness.node) has not been compared with another replica's for "
                         + "\(words(age)).", on: [witness.node], since: witness.ago(age),
-                    effect: "Clients notice nothing, but a divergence would not be detected.", next: verify))
+                    effect: "Clients are not affected, but a divergence would not be detected.", next: verify)
+            )
         }
         return findings
     }

@@ -1,24 +1,24 @@
 package import JSON
 import Primitives
 
-/// Something that is wrong or soon will be, in words for people.
+/// A current or imminent problem, described for an operator.
 package struct Finding: Sendable, Equatable {
-    /// How much it harms, the worst first.
+    /// The impact of a finding, most severe first.
     package enum Severity: String, Sendable, CaseIterable, Comparable {
-        /// Clients can't do what they want to.
+        /// Client requests are failing.
         case critical
-        /// Something is slow or missing, or the next failure is critical.
+        /// Something is slow or missing, or one more failure would be critical.
         case warning
-        /// Nothing is broken, and somebody should know.
+        /// Nothing is broken, but an operator should know.
         case notice
 
-        /// Orders by harm.
+        /// Orders the more severe value first.
         package static func < (a: Severity, b: Severity) -> Bool { a.place < b.place }
         private var place: Int { Self.allCases.firstIndex(of: self) ?? 0 }
     }
 
-    /// What can be found. The names are part of the interface. Those that are equally severe are told in this
-    /// order, causes before what comes of them.
+    /// The kinds of findings. The raw values are part of the API. Findings of equal severity are reported in
+    /// this order, which puts causes before their symptoms.
     package enum Code: String, Sendable, CaseIterable {
         case noQuorum = "no_quorum"
         case noLeader = "no_leader"
@@ -64,21 +64,20 @@ package struct Finding: Sendable, Equatable {
         case versionsDiffer = "versions_differ"
     }
 
-    /// What it is; of another release it may be one that this one does not know.
+    /// The kind of finding. A node of another release may report a code that is not in ``Code``.
     package var code: String
-    /// How much it harms.
     package var severity: Severity
-    /// What is wrong, in a sentence.
+    /// A one-sentence description of the problem.
     package var detail: String
-    /// The nodes that it is about; none if it is about something that all of them hold.
+    /// The affected nodes. Empty if the finding is about replicated state.
     package var nodes: [String]
-    /// Since when it is so, if that is known (RFC 3339).
+    /// When the problem began, if known (RFC 3339).
     package var since: String?
-    /// The figures behind the sentence.
+    /// The measurements that support the finding.
     package var evidence: [JSONValue.Member]
-    /// What it does to clients.
+    /// The impact on clients.
     package var effect: String
-    /// What to do next, as a command.
+    /// The suggested next step, as a shell command.
     package var next: String
 
     init(
@@ -93,10 +92,10 @@ package struct Finding: Sendable, Equatable {
         self.evidence = evidence.map(\.member)
     }
 
-    /// The place of its code among all; those of other releases come last.
+    /// The position of the code in ``Code``. Unknown codes sort last.
     private var rank: Int { Code(rawValue: code).flatMap { Code.allCases.firstIndex(of: $0) } ?? .max }
 
-    /// Findings by harm, each once: two nodes may tell of the same thing.
+    /// Sorts findings by severity and removes duplicates, since two nodes may report the same problem.
     package static func ranked(_ all: [Finding]) -> [Finding] {
         var ranked: [Finding] = []
         for finding in all where !ranked.contains(where: { $0.isSame(as: finding) }) {
@@ -109,7 +108,7 @@ package struct Finding: Sendable, Equatable {
         }
     }
 
-    /// A line between two nodes is the same from both ends, and the cluster has one leader.
+    /// Both ends of a link report the same problem, and all nodes report the same leader changes.
     private func isSame(as other: Finding) -> Bool {
         guard code == other.code else { return false }
         if code == Code.leaderChanges.rawValue { return true }
@@ -117,7 +116,7 @@ package struct Finding: Sendable, Equatable {
     }
 }
 
-/// A figure behind a finding.
+/// A named measurement that supports a finding.
 struct Fact {
     let member: JSONValue.Member
 
@@ -130,10 +129,10 @@ struct Fact {
     }
 }
 
-// MARK: - As JSON
+// MARK: - JSON
 
 extension Finding {
-    /// Writes it as an object.
+    /// Writes the finding as a JSON object.
     package func write(to json: inout JSONWriter) {
         json.beginObject()
         json.field("code", code)
@@ -151,7 +150,8 @@ extension Finding {
         json.endObject()
     }
 
-    /// Reads what another node, perhaps of another release, has written; nil if it is no finding.
+    /// Decodes a finding from another node, which may run a different release. Returns nil if the value is
+    /// not a finding.
     package init?(_ json: JSONValue) {
         guard let code = json["code"]?.string, let detail = json["detail"]?.string else { return nil }
         (self.code, self.detail) = (code, detail)

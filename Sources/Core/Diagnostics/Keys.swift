@@ -1,17 +1,16 @@
 package import Primitives
 
-/// A key that was written lately far more often than others, or with large values.
+/// A key that was recently written far more often than others, or with large values.
 package struct KeyFigures: Judged {
-    /// From here on a value is large, in bytes.
+    /// The size from which a value counts as large, in bytes.
     package static let large = 256 << 10
 
-    /// The key, as text.
     private let key: String
     private let writes, all, bytes: Int
     private let span: Instant.Span
 
-    /// Of the `all` last changes, within this time, `writes` were made to this key, with values of up to so
-    /// many bytes.
+    /// Of the last `total` changes, made within `span`, `writes` were to this key, with values of up to
+    /// `bytes` bytes.
     package init(key: String, writes: Int, all: Int, bytes: Int, span: Instant.Span) {
         (self.key, self.writes, self.all, self.bytes, self.span) = (key, writes, all, bytes, span)
     }
@@ -27,10 +26,14 @@ package struct KeyFigures: Judged {
             found.append(
                 Finding(
                     .hotKey, .notice,
-                    "The key '\(key)' was written \(writes) times within \(words(span)), "
-                        + "as often as all others.",
+                    "The key '\(key)' was written \(writes) times within \(words(span)), at least as "
+                        + "often as all other keys combined.",
                     facts,
-                    effect: "Each version goes to all disks, into the history and to whoever watches it.",
+                    effect:
+                        """
+                        Every version is written to all disks, kept in the history and sent to the key's \
+                        watchers.
+                        """,
                     next: next))
         }
         if bytes >= Self.large, writes >= 10 {
@@ -39,7 +42,7 @@ package struct KeyFigures: Judged {
                     .bigValues, .notice,
                     "The key '\(key)' was written \(writes) times within \(words(span)), with values up to "
                         + "\(size(bytes)).", facts,
-                    effect: "Smaller writes wait behind them on every disk and line, and the history grows.",
+                    effect: "Smaller writes queue behind them on every disk and link, and the history grows.",
                     next: next))
         }
         return found

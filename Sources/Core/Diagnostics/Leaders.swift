@@ -1,16 +1,16 @@
 package import Primitives
 
-/// How often the cluster had another leader lately, and what a node knows of the causes.
+/// Recent leader changes and their causes, as far as this node knows them.
 package struct LeaderFigures: Judged {
-    /// For how long changes count.
+    /// Only changes within this window are counted.
     package static let memory = Instant.Span.seconds(900)
-    /// From so many on it is often.
+    /// The minimum number of changes that is reported.
     private static let many = 4
 
     private let changes: [Instant.Span]
     private let causes: [String: Int]
 
-    /// How long ago each change was, and how often this node had which cause to look for another leader.
+    /// `changes` holds the age of each change. `causes` counts this node's reasons for seeking a new leader.
     package init(changes: [Instant.Span], causes: [String: Int]) {
         self.changes = changes.filter { $0 <= Self.memory }
         self.causes = causes
@@ -26,18 +26,21 @@ package struct LeaderFigures: Judged {
                 "The leader has changed \(changes.count) times within \(Diagnostics.words(first))"
                     + (why.isEmpty ? "." : ": \(list(why))."), since: witness.ago(first),
                 [Fact("changes", changes.count)] + sorted.map { Fact($0.key, $0.value) },
-                effect: "Writes wait at each change until the next leader is there, most often for a second.",
+                effect:
+                    """
+                    After each change, writes wait until a new leader is elected, usually for about a second.
+                    """,
                 next: "parley transitions --algorithm raft --endpoints \(witness.url)")
         ]
     }
 
-    /// What the causes of Raft's steps mean for a leader.
+    /// Descriptions of the Raft transition causes, with the old leader as their subject.
     private static let words = [
-        "election_timeout": "it was not heard for an election timeout",
-        "leader_disconnected": "its connections closed, as when its process ends",
-        "quorum_lost": "it did not hear most of the nodes",
-        "transfer": "it handed over",
+        "election_timeout": "it was silent for an election timeout",
+        "leader_disconnected": "its connections closed, for example because its process exited",
+        "quorum_lost": "it lost contact with a quorum",
+        "transfer": "it transferred leadership",
     ]
-    /// Those causes.
+    /// The names of the causes that have a description.
     package static var reasons: [String] { words.keys.sorted() }
 }

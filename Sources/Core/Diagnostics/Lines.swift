@@ -1,28 +1,27 @@
 package import Primitives
 
-/// A node's way to another one, as datagrams and requests show it.
+/// The state of the link to a peer, measured from datagrams and requests.
 package struct LineFigures: Judged {
-    /// Which way does not work although others reach the node.
+    /// The direction that is blocked even though other nodes reach the peer.
     package enum Cut: String, Sendable {
-        /// What this node sends does not arrive.
+        /// Messages from this node do not arrive.
         case there = "to"
-        /// What the other one sends does not, or nothing in either direction.
+        /// Messages from the peer do not arrive, or both directions are blocked.
         case back = "from"
     }
 
-    /// From here on a line is slow: followers wait half a second for their leader.
+    /// The round-trip time from which a link counts as slow. Followers wait half a second for their leader.
     private static let slow = Instant.Span.milliseconds(150)
-    /// From here on it is thin, in bytes a second.
+    /// The throughput up to which a link counts as low-bandwidth, in bytes per second.
     private static let thin = 1 << 20
 
     private let peer, host: String
-    /// How long a datagram and its answer take.
+    /// The round-trip time of a datagram.
     private let roundTrip: Instant.Span?
     private let cut: Cut?
-    /// What it carries in a second, if large requests take long.
+    /// The measured throughput, if large requests are slow.
     private let carries: Int?
 
-    /// The way to a peer on this host.
     package init(to peer: String, at host: String, cut: Cut?, roundTrip: Instant.Span?, carries: Int?) {
         (self.peer, self.host, self.cut) = (peer, host, cut)
         (self.roundTrip, self.carries) = (roundTrip, carries)
@@ -34,8 +33,8 @@ package struct LineFigures: Judged {
         if let cut {
             let detail =
                 cut == .there
-                ? "What \(witness.node) sends to \(peer) does not arrive, though it hears \(peer)."
-                : "\(witness.node) hears nothing from \(peer), though other nodes do."
+                ? "Messages from \(witness.node) do not reach \(peer), although the opposite direction works."
+                : "\(witness.node) receives nothing from \(peer), although other nodes do."
             return [
                 Finding(
                     .linkCut, .warning, detail, on: nodes,
@@ -43,8 +42,9 @@ package struct LineFigures: Judged {
                         Fact("from", cut == .there ? witness.node : peer),
                         Fact("to", cut == .there ? peer : witness.node),
                     ],
-                    effect: "If one of them leads, the other one falls behind, and elections may follow.",
-                    next: "parley gossip detector --endpoints \(witness.url)  # then look at firewalls")
+                    effect:
+                        "If one of them is the leader, the other falls behind, which may cause elections.",
+                    next: "parley gossip detector --endpoints \(witness.url)  # then check the firewalls")
             ]
         }
         var found: [Finding] = []
@@ -52,42 +52,41 @@ package struct LineFigures: Judged {
             found.append(
                 Finding(
                     .linkSlow, .warning,
-                    "A datagram and its answer take \(words(roundTrip)) between \(witness.node) and \(peer).",
+                    "The round-trip time between \(witness.node) and \(peer) is \(words(roundTrip)).",
                     on: nodes, [Fact("rtt_ms", roundTrip)],
-                    effect: "A write takes that long if its leader needs this line for a majority.",
+                    effect:
+                        "Writes take at least that long whenever the leader needs this link for a quorum.",
                     next: next))
         }
         if let carries, carries <= Self.thin {
             found.append(
                 Finding(
                     .linkThin, .warning,
-                    "The line from \(witness.node) to \(peer) carries no more than \(size(carries)) "
-                        + "a second.",
+                    "The link from \(witness.node) to \(peer) carries at most \(size(carries)) per "
+                        + "second.",
                     on: nodes, [Fact("bytes_per_second", carries)],
                     effect:
-                        "Large values take seconds to be copied, and a node that was away comes back late.",
+                        "Large values take seconds to replicate, and a node that was down catches up slowly.",
                     next: next))
         }
         return found
     }
 }
 
-/// How a peer's name is found.
+/// The result of the latest DNS lookup of a peer's host name.
 package struct NameFigures: Judged {
     private let peer, place: String
-    /// How long it took last.
     private let took: Instant.Span
     private let isFound: Bool
 
-    /// The name in a peer's URL, as it was looked up last.
+    /// `authority` is the host and port from the peer's URL.
     package init(of peer: String, place: String, took: Instant.Span, isFound: Bool) {
         (self.peer, self.place, self.took, self.isFound) = (peer, place, took, isFound)
     }
 
-    /// From when on a lookup is slow.
+    /// The duration from which a lookup counts as slow.
     package static let slow = Instant.Span.seconds(1)
 
-    /// Whether there is nothing to tell.
     package var isWell: Bool { isFound && took < Self.slow }
 
     package func findings(by witness: Witness) -> [Finding] {
@@ -95,33 +94,37 @@ package struct NameFigures: Judged {
         guard !isWell else { return [] }
         let detail =
             isFound
-            ? "\(witness.node) takes \(words(took)) to find the address of \(host), where \(peer) is."
-            : "\(witness.node) finds no address for \(host), where \(peer) should be."
+            ? "\(witness.node) takes \(words(took)) to resolve \(host), the host of \(peer)."
+            : "\(witness.node) can't resolve \(host), the host of \(peer)."
         return [
             Finding(
                 isFound ? .nameSlow : .nameNotFound, .warning, detail, on: [witness.node, peer],
                 [Fact("host", host), Fact("took_ms", took)],
                 effect: isFound
-                    ? "Nobody notices until \(peer) gets another address, which is found that much later."
-                    : "\(witness.node) can't send anything to \(peer), unless it knows an older address.",
+                    ? """
+                    There is no impact until the address of \(peer) changes; reconnecting then takes that \
+                    much longer.
+                    """
+                    : "\(witness.node) can't send anything to \(peer), unless it has a cached address.",
                 next: "time getent hosts \(quoted(host))  # on \(witness.node)")
         ]
     }
 }
 
-/// Faults that somebody has set on purpose.
+/// The injected faults that are active.
 package struct FaultFigures: Judged {
     private let faults: [String]
 
-    /// In words.
+    /// `faults` holds their descriptions.
     package init(_ faults: [String]) { self.faults = faults }
 
     package func findings(by witness: Witness) -> [Finding] {
         guard !faults.isEmpty else { return [] }
         return [
             Finding(
-                .faultsAct, .notice, "Faults that were set on purpose act: \(list(faults)).",
-                [Fact("active", faults.count)], effect: "The cluster is as bad as they make it.",
+                .faultsAct, .notice, "Injected faults are active: \(list(faults)).",
+                [Fact("active", faults.count)],
+                effect: "The cluster is degraded until these faults expire or are healed.",
                 next: "parley fault heal --endpoints \(witness.url)")
         ]
     }

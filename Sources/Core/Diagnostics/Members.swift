@@ -1,22 +1,22 @@
 package import Primitives
 
-/// Who is there, as the node sees it that was asked.
+/// The reachability of the members, as seen by the reporting node.
 package struct MemberFigures: Judged {
-    /// What became of the question to another node how it is.
+    /// The result of a health query to a peer.
     package enum Answer: Sendable, Equatable {
-        /// It told.
+        /// The peer returned its report.
         case told
-        /// It runs a release that can't tell.
+        /// The peer runs a release that does not support the query.
         case tooOld
-        /// Another node answered at its URL, or one of another cluster.
+        /// A different node, or a node of another cluster, responded at the peer's URL.
         case stranger
-        /// Its data come from another bootstrap or restore.
+        /// The peer's data comes from another bootstrap or restore.
         case foreignHistory
-        /// It refused.
+        /// The peer rejected the query.
         case refused(status: Int)
-        /// Nobody took the question, and why.
+        /// The query could not be delivered, for the given reason.
         case unreachable(String)
-        /// Nothing came in time.
+        /// The query timed out.
         case none
 
         var isThere: Bool {
@@ -29,28 +29,28 @@ package struct MemberFigures: Judged {
 
     /// A member of the cluster.
     package struct Peer: Sendable {
-        /// Its name, and where the other nodes reach it.
+        /// The member's name and peer URL.
         package var name: String, url: String
-        /// Whether it counts for a majority: it is a voter, and holds everything that it has voted for.
+        /// Whether the member counts towards a quorum: it is a voter, and has not lost any state that it
+        /// acknowledged.
         package var hasVote: Bool
-        /// What became of the question.
         package var answer: Answer
-        /// Whether others say that it is there.
+        /// Whether other nodes report that they can reach it.
         package var isHeardByOthers: Bool
-        /// How long it has been silent; nil: it was never heard.
+        /// The time since its last message, or nil if none was ever received.
         package var silence: Instant.Span?
-        /// For how long no datagram has come of it although it answers questions.
+        /// How long no datagram has arrived from it even though it responds to queries.
         package var lostDatagrams: Instant.Span?
-        /// Its version, if that is known.
+        /// Its version, if known.
         package var version: String?
 
-        /// A member that answered.
+        /// Creates a healthy voter.
         package init(name: String, url: String) {
             (self.name, self.url) = (name, url)
             (hasVote, answer, isHeardByOthers) = (true, .told, false)
         }
 
-        /// Silence may be chance if it is short.
+        /// A short silence may be transient, so it does not count.
         fileprivate var isGone: Bool {
             switch answer {
             case .told, .tooOld, .refused: false
@@ -60,16 +60,15 @@ package struct MemberFigures: Judged {
         }
     }
 
-    /// The others.
     package var peers: [Peer] = []
-    /// How many voters there are, this node among them if it is one, and whether it counts for a majority.
+    /// The number of voters, including this node if it is one, and whether this node counts towards a quorum.
     package var voters = 1, hasVote = true
-    /// Who leads, and for how long nobody has, as far as this node knows.
+    /// The leader known to this node, and how long there has been none.
     package var leader: String?, leaderless = Instant.Span.zero
     /// This node's version.
     package var version = ""
 
-    /// A cluster of one node.
+    /// Creates the stats of a single-node cluster.
     package init() {}
 
     private var quorum: Int { voters / 2 + 1 }
@@ -80,7 +79,7 @@ package struct MemberFigures: Judged {
             + versions(witness)
     }
 
-    /// Findings without those that only follow from a node's absence.
+    /// Removes the findings that are only symptoms of a node being down.
     package func relevant(_ findings: [Finding]) -> [Finding] {
         let gone = Set(peers.filter(\.isGone).map(\.name))
         let effects: Set = [Finding.Code.nodeBehind, .linkCut, .linkSlow, .linkThin]
@@ -89,17 +88,17 @@ package struct MemberFigures: Judged {
         }
     }
 
-    /// What could not be learnt.
+    /// Explanations of which peers' reports are missing, and why.
     package var unknown: [String] {
         peers.compactMap { peer in
             switch peer.answer {
             case .told: nil
             case .tooOld:
-                "\(peer.name) could not be asked: it runs \(peer.version ?? "an earlier release")"
-            case .stranger: "\(peer.name) could not be asked: another node answers at \(peer.url)"
-            case .foreignHistory: "\(peer.name) could not be asked: it has another history"
-            case .refused(let status): "\(peer.name) could not be asked: it answered \(status)"
-            case .unreachable, .none: "\(peer.name) did not answer: what it knows of itself is missing"
+                "\(peer.name) could not be queried: it runs \(peer.version ?? "an earlier release")"
+            case .stranger: "\(peer.name) could not be queried: a different node responds at \(peer.url)"
+            case .foreignHistory: "\(peer.name) could not be queried: it has a different cluster history"
+            case .refused(let status): "\(peer.name) could not be queried: it returned status \(status)"
+            case .unreachable, .none: "\(peer.name) did not respond, so its own findings are missing"
             }
         }
     }
@@ -111,40 +110,50 @@ package struct MemberFigures: Judged {
             let others =
                 (hasVote ? [] : [witness.node]) + peers.filter { !$0.hasVote && !$0.isGone }.map(\.name)
             let parts = [
-                gone.isEmpty ? nil : "\(list(gone)) \(plural(gone.count, "does", "do")) not answer",
+                gone.isEmpty ? nil : "\(list(gone)) \(plural(gone.count, "does", "do")) not respond",
                 others.isEmpty ? nil : "\(list(others)) \(plural(others.count, "has", "have")) no vote",
             ]
             return [
                 Finding(
                     .noQuorum, .critical,
-                    "Of \(voters) nodes \(quorum) have to answer \(witness.node), and \(counted) "
-                        + "\(plural(counted, "does", "do")): \(list(parts.compactMap { $0 })).",
+                    "\(witness.node) needs \(quorum) of \(voters) voters for a quorum, but only "
+                        + "\(counted) \(plural(counted, "is", "are")) available: "
+                        + "\(list(parts.compactMap { $0 })).",
                     on: gone + others,
                     since: leaderless == .zero ? nil : witness.ago(leaderless),
                     [Fact("there", counted), Fact("needed", quorum), Fact("voters", voters)],
-                    effect: "Nothing can be written here; reads are answered with consistency=stale alone.",
+                    effect: "This node can't accept writes, and serves reads only with consistency=stale.",
                     next: gone.isEmpty
                         ? next
-                        : "sudo systemctl start parley  # on \(list(gone)); if they run, look at the network"
+                        : """
+                        sudo systemctl start parley  # on \(list(gone)); if already running, check the \
+                        network
+                        """
                 )
             ]
         }
         guard leader == nil, leaderless >= .seconds(5) else { return [] }
         return [
             Finding(
-                .noLeader, .critical, "Nobody has led for \(words(leaderless)), though enough nodes answer.",
+                .noLeader, .critical,
+                "There has been no leader for \(words(leaderless)), although a quorum of nodes responds.",
                 since: witness.ago(leaderless), [Fact("leaderless_ms", leaderless), Fact("there", counted)],
-                effect: "Nothing can be written; reads are answered with consistency=stale alone.",
+                effect: "Writes fail, and reads work only with consistency=stale.",
                 next: "parley transitions --algorithm raft --endpoints \(witness.url)")
         ]
     }
 
     private var risk: String {
         let spare = counted - quorum
-        if spare < 0 { return "Together with others that are missing, it keeps the cluster from writing." }
+        if spare < 0 {
+            return "With this and other nodes missing, the cluster has no quorum and can't accept writes."
+        }
         return spare == 0
-            ? "Writes go on, and stop if one more node fails."
-            : "Writes go on; \(spare) more \(plural(spare, "node", "nodes")) may fail."
+            ? "Writes continue, but will stop if one more node fails."
+            : """
+            Writes continue; the cluster can tolerate the loss of \(spare) more \
+            \(plural(spare, "node", "nodes")).
+            """
     }
 
     private func missing(_ peer: Peer, _ witness: Witness) -> Finding? {
@@ -161,7 +170,7 @@ package struct MemberFigures: Judged {
         if peer.answer == .foreignHistory {
             return Finding(
                 .foreignHistory, .critical,
-                "\(peer.name) and \(witness.node) have data of different bootstraps or restores, and "
+                "\(peer.name) and \(witness.node) have data from different bootstraps or restores, and "
                     + "exchange no messages. Stop the node with the wrong data, move its data directory "
                     + "aside, and start it again with the same command.",
                 on: [peer.name], since: since, facts, effect: risk,
@@ -169,34 +178,34 @@ package struct MemberFigures: Judged {
         }
         if peer.answer == .stranger {
             return found(
-                .wrongNode, "Another node answers at \(peer.url), where \(peer.name) should be.",
+                .wrongNode, "A different node responds at \(peer.url), the URL of \(peer.name).",
                 next: "curl \(peer.url)/version  # and compare --cluster on both")
         }
         if peer.isHeardByOthers {
             return Finding(
-                .linkCut, .warning, "\(witness.node) does not get through to \(peer.name), though others do.",
+                .linkCut, .warning, "\(witness.node) can't reach \(peer.name), although other nodes can.",
                 on: [witness.node, peer.name], since: since, facts,
-                effect: "If one of them leads, the other one falls behind, and elections may follow.",
-                next: "parley gossip detector --endpoints \(witness.url)  # then look at firewalls")
+                effect: "If one of them is the leader, the other falls behind, which may cause elections.",
+                next: "parley gossip detector --endpoints \(witness.url)  # then check the firewalls")
         }
         if case .unreachable(let reason) = peer.answer {
             return found(
-                .nodeDown, "\(peer.name) does not run, or can't be reached at \(peer.url).",
+                .nodeDown, "\(peer.name) is down, or unreachable at \(peer.url).",
                 [Fact("reason", reason)], next: "journalctl -u parley -n 20  # on \(peer.name)")
         }
         return found(
-            .nodeSilent, "\(peer.name) says nothing: it stands still, or is cut off.",
-            next: "ps -C parley -o pid,stat,etime  # on \(peer.name); T: stopped, D: waits for a disk")
+            .nodeSilent, "\(peer.name) is not responding: it is paused or partitioned.",
+            next: "ps -C parley -o pid,stat,etime  # on \(peer.name); T: stopped, D: waiting for disk I/O")
     }
 
     private func mute(_ peer: Peer, _ witness: Witness) -> Finding? {
         guard peer.answer.isThere, let span = peer.lostDatagrams, span >= .seconds(15) else { return nil }
         return Finding(
             .datagramsLost, .warning,
-            "\(peer.name) answers \(witness.node) over TCP, but no datagram comes through.",
+            "\(peer.name) responds to \(witness.node) over TCP, but no UDP datagrams get through.",
             on: [witness.node, peer.name], since: witness.ago(span), [Fact("url", peer.url)],
-            effect: "Events, broadcasts and snapshots don't reach it, and nobody compares its clock.",
-            next: "ss -lun  # on \(peer.name): its port is needed over UDP, too, also in firewalls")
+            effect: "Events, broadcasts and snapshots don't reach it, and its clock is not checked.",
+            next: "ss -lun  # on \(peer.name): its port must also be open for UDP, including in firewalls")
     }
 
     private func versions(_ witness: Witness) -> [Finding] {
@@ -212,17 +221,17 @@ package struct MemberFigures: Judged {
                 .versionsDiffer, .notice, "The nodes run different versions: \(list(runs)).",
                 on: nodes.values.joined().sorted(),
                 sorted.map { Fact($0.key, $0.value.sorted().joined(separator: ",")) },
-                effect: "What only the newer version can do is refused until all nodes run it.",
+                effect: "Features of the newer version are rejected until all nodes run it.",
                 next: "parley members --endpoints \(witness.url)")
         ]
     }
 }
 
-/// How a node stands in its cluster, as it or its leader knows it.
+/// A replica that can't vote yet or is lagging, as reported by itself or by the leader.
 package enum StandingFigures: Judged {
-    /// It has no vote yet, and why.
+    /// The node can't vote yet, for the given reason.
     case withoutVote(String)
-    /// The copy of a peer is behind the leader's, by so many entries and for so long, if that is known.
+    /// A peer's log is behind the leader's by `entries` entries, and by the given time if known.
     case behind(peer: String, entries: Int, Instant.Span?)
 
     package func findings(by witness: Witness) -> [Finding] {
@@ -231,18 +240,19 @@ package enum StandingFigures: Judged {
             return [
                 Finding(
                     .noVote, .warning, "\(witness.node) has no vote yet: \(reason).", on: [witness.node],
-                    effect: "It does not count for a majority: one node less may fail.",
+                    effect: "It does not count towards a quorum, so the cluster tolerates one failure fewer.",
                     next: "curl '\(witness.url)/readyz?verbose'")
             ]
         case .behind(let peer, let entries, let span):
             return [
                 Finding(
                     .nodeBehind, .warning,
-                    "\(peer) lacks \(entries) \(plural(entries, "entry", "entries")) of the log"
-                        + (span.map { ", the oldest for \(words($0))" } ?? "") + ".", on: [peer],
+                    "\(peer) is \(entries) log \(plural(entries, "entry", "entries")) behind the leader"
+                        + (span.map { ", a lag of \(words($0))" } ?? "") + ".", on: [peer],
                     since: span.map { witness.ago($0) },
                     [Fact("entries", entries), Fact("lag_ms", span)],
-                    effect: "Stale reads there are old, and it can't take over until it has caught up.",
+                    effect:
+                        "Its stale reads return old data, and it can't become leader until it has caught up.",
                     next: "parley members --endpoints \(witness.url)")
             ]
         }

@@ -1,12 +1,12 @@
-/// The memory that a node uses and may use, in bytes.
+/// A node's memory use and limit, in bytes.
 package struct MemoryFigures: Judged {
     private let used, warning, limit: Int
-    /// Whether writes that need room are refused for it.
+    /// Whether writes that consume memory are being rejected.
     private let isFull: Bool
     /// The estimated bytes by category, the largest first.
     private let categories: [(name: String, bytes: Int)]
 
-    /// From `warning` on it runs out.
+    /// Use of `warning` bytes or more is reported as low memory.
     package init(
         used: Int, warning: Int, limit: Int, isFull: Bool, categories: [(name: String, bytes: Int)] = []
     ) {
@@ -18,7 +18,7 @@ package struct MemoryFigures: Judged {
         guard isFull || used >= warning else { return [] }
         let largest = list(categories.prefix(3).map { "\($0.name) (\(size($0.bytes)))" })
         let detail =
-            "\(witness.node) uses \(size(used)) of the \(size(limit)) of memory that it may have"
+            "\(witness.node) uses \(size(used)) of its \(size(limit)) memory limit"
             + (categories.isEmpty ? "." : ", mostly for \(largest).")
         return [
             Finding(
@@ -26,8 +26,14 @@ package struct MemoryFigures: Judged {
                 [Fact("used_bytes", used), Fact("limit_bytes", limit)]
                     + categories.map { Fact("\($0.name)_bytes", $0.bytes) },
                 effect: isFull
-                    ? "The cluster refuses writes that need room (memory_full); reads and deletions go on."
-                    : "History is given up early; a little more, and writes that need room are refused.",
+                    ? """
+                    The cluster rejects writes that consume memory (memory_full); reads and deletes still \
+                    work.
+                    """
+                    : """
+                    History is compacted early; if use keeps growing, writes that consume memory will be \
+                    rejected.
+                    """,
                 next: nextStep(at: witness.url))
         ]
     }
@@ -47,11 +53,11 @@ package struct MemoryFigures: Judged {
     }
 }
 
-/// The descriptors and the connections that a node has open, and how many it may have.
+/// A node's open file descriptors and connections, and their limits.
 package struct DescriptorFigures: Judged {
     private let open, limit, connections, mostConnections: Int
 
-    /// Some of the descriptors are kept for other nodes and for files, the rest is for connections.
+    /// Some descriptors are reserved for peers and files; the rest are available for connections.
     package init(open: Int, limit: Int, connections: Int, mostConnections: Int) {
         (self.open, self.limit) = (open, limit)
         (self.connections, self.mostConnections) = (connections, mostConnections)
@@ -62,13 +68,13 @@ package struct DescriptorFigures: Judged {
         return [
             Finding(
                 .descriptorsLow, .warning,
-                "\(witness.node) has \(connections) of the \(mostConnections) connections that it takes, and "
-                    + "\(open) of \(limit) descriptors are open.", on: [witness.node],
+                "\(witness.node) is using \(connections) of \(mostConnections) allowed connections and "
+                    + "\(open) of \(limit) file descriptors.", on: [witness.node],
                 [
                     Fact("open", open), Fact("limit", limit), Fact("connections", connections),
                     Fact("most_connections", mostConnections),
                 ],
-                effect: "When none is left nobody else can connect.",
+                effect: "When the limit is reached, new clients can't connect.",
                 next: "ulimit -n 65536  # before \(witness.node) is started; systemd: LimitNOFILE=65536")
         ]
     }

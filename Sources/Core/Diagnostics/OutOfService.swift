@@ -5,7 +5,7 @@ package struct OutOfServiceFigures: Judged {
     private let advice: String
     private let directory: String
 
-    /// `code` is that of the finding, and `directory` the node's data directory.
+    /// `code` is the finding's code, and `directory` is the node's data directory.
     package init(code: String, reason: String, advice: String, directory: String) {
         (self.code, self.reason, self.advice, self.directory) = (code, reason, advice, directory)
     }
@@ -16,7 +16,7 @@ package struct OutOfServiceFigures: Judged {
         var finding = Finding(
             .nodeDiverged, .critical, "\(witness.node) is out of service: \(reason); \(advice).",
             on: [witness.node], [Fact("data_directory", directory)],
-            effect: "It rejects client requests with 503. Its data are kept.",
+            effect: "It rejects client requests with 503. Its data is kept.",
             next: "mv \(quoted(path)) \(quoted(path + ".old"))  # on \(witness.node), while it is stopped")
         finding.code = code
         return [finding]

@@ -1,23 +1,23 @@
 package import JSON
 
-/// What is wrong, as one node has found it out.
+/// The diagnostic report of one node.
 package struct Report: Sendable, Equatable {
-    /// Whose report it is.
+    /// The name of the reporting node.
     package var node: String
-    /// What was found, the most harmful first.
+    /// The findings, most severe first.
     package var findings: [Finding]
-    /// What could not be learnt, in sentences.
+    /// Explanations of what could not be checked.
     package var unknown: [String]
     /// The bytes of memory that the node uses, by category.
     package var memory: [JSONValue.Member] = []
 
-    /// Puts findings in their order.
+    /// Sorts and deduplicates the findings.
     package init(of node: String, _ findings: [Finding], unknown: [String] = []) {
         (self.node, self.unknown) = (node, unknown)
         self.findings = Finding.ranked(findings)
     }
 
-    /// Writes its members into an object.
+    /// Writes the report's fields into an open JSON object.
     package func write(to json: inout JSONWriter) {
         json.field("node", node)
         json.name("findings")
@@ -33,7 +33,8 @@ package struct Report: Sendable, Equatable {
         json.value(.object(memory))
     }
 
-    /// Reads what ``write(to:)`` wrote, perhaps that of another release; nil if it is something else.
+    /// Decodes the output of ``write(to:)``, possibly from another release. Returns nil if it is not a
+    /// report.
     package init?(parsing bytes: [UInt8]) {
         guard let json = try? JSONValue(parsing: bytes), let node = json["node"]?.string,
             let findings = json["findings"]?.elements

@@ -1,11 +1,10 @@
 package import Primitives
 
-/// How far a machine's clock is off.
+/// The offset of a machine's wall clock.
 package struct ClockFigures: Judged {
-    /// What has to be added to the clock for the time that most nodes agree on; zero if it is right.
+    /// The amount to add to the clock to get the majority's time. Zero if the clock is correct.
     private let correction: Instant.Span
 
-    /// A clock that is corrected so.
     package init(correction: Instant.Span) { self.correction = correction }
 
     package func findings(by witness: Witness) -> [Finding] {
@@ -15,20 +14,24 @@ package struct ClockFigures: Judged {
         return [
             Finding(
                 .clockWrong, .warning,
-                "The clock of \(witness.node) is \(words(off)) \(isAhead ? "ahead of" : "behind") what most "
-                    + "of the nodes agree on.", on: [witness.node], [Fact("offset_ms", .zero - correction)],
+                "The clock of \(witness.node) is \(words(off)) \(isAhead ? "ahead of" : "behind") the "
+                    + "time that a majority of the nodes agree on.", on: [witness.node],
+                [Fact("offset_ms", .zero - correction)],
                 effect:
-                    "The node goes by the others' time. If most clocks are wrong, so are schedules.",
+                    """
+                    The node uses the majority's time. If most clocks are wrong, schedules run at the wrong \
+                    time.
+                    """,
                 next: "timedatectl status  # on \(witness.node)")
         ]
     }
 }
 
-/// When a node stood still last.
+/// The node's most recent process pause.
 package struct PauseFigures: Judged {
     private let length, ended: Instant.Span
 
-    /// It stood still for so long, and that ended so long ago.
+    /// The pause lasted `length` and ended `ended` ago.
     package init(length: Instant.Span, ended: Instant.Span) { (self.length, self.ended) = (length, ended) }
 
     package func findings(by witness: Witness) -> [Finding] {
@@ -36,12 +39,16 @@ package struct PauseFigures: Judged {
         return [
             Finding(
                 .nodePaused, .warning,
-                "\(witness.node) stood still for \(words(length)), until \(words(ended)) ago.",
+                "\(witness.node) was paused for \(words(length)), until \(words(ended)) ago.",
                 on: [witness.node], since: witness.ago(ended + length),
                 [Fact("length_ms", length), Fact("ended_ms_ago", ended)],
                 effect:
-                    "Its clients waited meanwhile; if it led, everybody did until there was another leader.",
-                next: "vmstat 1 5  # on \(witness.node): swapping, stolen time, or a suspended machine")
+                    """
+                    Its clients had to wait; if it was the leader, all clients waited until a new one was \
+                    elected.
+                    """,
+                next: "vmstat 1 5  # on \(witness.node): check for swapping, CPU steal or a suspended machine"
+            )
         ]
     }
 }

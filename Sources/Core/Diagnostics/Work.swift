@@ -1,17 +1,17 @@
 package import Primitives
 
-// What clients do with locks, queues, tasks and schedules, as the agreed state shows it on all nodes.
+// Checks on locks, queues, tasks and schedules. They use replicated state, so all nodes report the same.
 
-/// A lock that others wait for.
+/// A lock that has waiters.
 package struct LockFigures: Judged {
-    /// For so long somebody may hold what others want.
+    /// How long a contended lock may be held before it is reported.
     package static let patience = Instant.Span.seconds(30)
 
     private let name, holder: String
     private let held, waited: Instant.Span
     private let waiters: Int
 
-    /// Its holder has had it for so long, and the first of those who wait has waited for so long.
+    /// `held` is how long the holder has had the lock, and `waited` how long the first waiter has waited.
     package init(name: String, holder: String, held: Instant.Span, waiters: Int, waited: Instant.Span) {
         (self.name, self.holder, self.held) = (name, holder, held)
         (self.waiters, self.waited) = (waiters, waited)
@@ -19,31 +19,32 @@ package struct LockFigures: Judged {
 
     package func findings(by witness: Witness) -> [Finding] {
         guard min(held, waited) >= Self.patience else { return [] }
-        let who = holder.isEmpty ? "somebody without a name" : "'\(holder)'"
+        let who = holder.isEmpty ? "an unnamed holder" : "'\(holder)'"
         return [
             Finding(
                 .lockHeld, .notice,
-                "The lock '\(name)' has been held by \(who) for \(words(held)), and \(waiters) "
-                    + "\(plural(waiters, "waits", "wait")) for it, the first for \(words(waited)).",
+                "The lock '\(name)' has been held by \(who) for \(words(held)); it has \(waiters) "
+                    + "\(plural(waiters, "waiter", "waiters")), and the first has waited for "
+                    + "\(words(waited)).",
                 since: witness.ago(held),
                 [
                     Fact("lock", name), Fact("holder", holder), Fact("held_ms", held),
                     Fact("waiters", waiters), Fact("waited_ms", waited),
                 ],
-                effect: "Whoever waits does nothing meanwhile, or gives up.",
+                effect: "The waiters are blocked until the lock is released or they time out.",
                 next: "parley lock show \(quoted(name)) --endpoints \(witness.url)")
         ]
     }
 }
 
-/// A queue of messages.
+/// The length and growth of a message queue.
 package struct QueueFigures: Judged {
     private let name: String
     private let count, limit: Int
-    /// By how much it has grown without ever getting shorter, and for how long.
+    /// How much the queue has grown without ever shrinking, and over what period.
     private let growth: (count: Int, span: Instant.Span)?
 
-    /// It has so many messages, and takes so many.
+    /// `count` is the number of messages, and `limit` the maximum length.
     package init(name: String, count: Int, limit: Int, growth: (count: Int, span: Instant.Span)?) {
         (self.name, self.count, self.limit, self.growth) = (name, count, limit, growth)
     }
@@ -55,36 +56,39 @@ package struct QueueFigures: Judged {
             return [
                 Finding(
                     .queueFull, .warning,
-                    "The queue '\(name)' has \(count) of the \(limit) messages that it takes.", facts,
+                    "The queue '\(name)' holds \(count) messages, and its limit is \(limit).", facts,
                     effect: count >= limit
-                        ? "Whoever sends to it is refused (queue_full)."
-                        : "When it is full, whoever sends to it is refused (queue_full).", next: next)
+                        ? "New messages are rejected (queue_full)."
+                        : "Once it is full, new messages are rejected (queue_full).", next: next)
             ]
         }
         guard let growth, growth.count >= 100, growth.span >= .seconds(20) else { return [] }
         return [
             Finding(
                 .queueGrows, .notice,
-                "The queue '\(name)' has grown by \(growth.count) messages in \(words(growth.span)) and "
-                    + "never got shorter.", since: witness.ago(growth.span),
+                "The queue '\(name)' has grown by \(growth.count) messages in \(words(growth.span)) "
+                    + "without ever shrinking.", since: witness.ago(growth.span),
                 facts + [Fact("growth", growth.count)],
                 effect:
-                    "Messages wait longer and longer: receivers are too few, or don't acknowledge.",
+                    """
+                    Messages wait longer and longer: there are too few consumers, or they don't acknowledge.
+                    """,
                 next: next)
         ]
     }
 }
 
-/// Tasks of one kind whose attempts have failed lately.
+/// Recent failed attempts of the tasks of one kind.
 package struct TaskFigures: Judged {
-    /// For how long a failure counts.
+    /// Only failures within this window are counted.
     package static let memory = Instant.Span.seconds(600)
 
     private let kind, last, reason: String
     private let failures, tasks, completed: Int
     private let first: WallTime
 
-    /// So many attempts at so many tasks failed, the last one for this reason, while others were completed.
+    /// `failures` attempts of `tasks` tasks failed while `completed` tasks succeeded. `last` and `reason`
+    /// describe the latest failure.
     package init(
         kind: String, failures: Int, tasks: Int, completed: Int, first: WallTime, last: String,
         reason: String
@@ -98,27 +102,27 @@ package struct TaskFigures: Judged {
         return [
             Finding(
                 .tasksFail, .warning,
-                "\(failures) attempts at \(tasks) \(plural(tasks, "task", "tasks")) of the kind '\(kind)' "
-                    + "failed within \(words(witness.since(first))), the last of them at task \(last)"
+                "\(failures) attempts of \(tasks) \(plural(tasks, "task", "tasks")) of kind '\(kind)' "
+                    + "failed within \(words(witness.since(first))), most recently task \(last)"
                     + (reason.isEmpty ? "." : ": \(reason)"), since: first,
                 [Fact("kind", kind), Fact("failures", failures), Fact("tasks", tasks), Fact("last", last)],
-                effect: "A task is tried again later each time, and given up after its last attempt.",
+                effect:
+                    "A task is retried with increasing delays, and fails for good after its last attempt.",
                 next: "parley task show \(last) --endpoints \(witness.url)")
         ]
     }
 }
 
-/// A schedule whose time has come.
+/// A schedule that is due.
 package struct ScheduleFigures: Judged {
-    /// So late may its task be.
+    /// How late the task may start before it is reported.
     package static let patience = Instant.Span.seconds(30)
 
     private let name: String
     private let due: WallTime
-    /// The task that was added and that nobody has begun; nil if none was added.
+    /// The task that was created but not yet claimed, or nil if none was created.
     private let task: String?
 
-    /// It was due at a time.
     package init(name: String, due: WallTime, task: String?) {
         (self.name, self.due, self.task) = (name, due, task)
     }
@@ -129,10 +133,10 @@ package struct ScheduleFigures: Judged {
         return [
             Finding(
                 .scheduleLate, .warning,
-                "What the schedule '\(name)' was to begin \(words(late)) ago has not begun: "
-                    + (task.map { "no worker has taken \($0)." } ?? "no task was added."), since: due,
+                "The schedule '\(name)' was due \(words(late)) ago, but its task has not started: "
+                    + (task.map { "no worker has claimed \($0)." } ?? "no task was created."), since: due,
                 [Fact("schedule", name), Fact("due", due), Fact("task", task)],
-                effect: "The work is late.",
+                effect: "The scheduled work is delayed.",
                 next: task == nil
                     ? "parley status --endpoints \(witness.url)"
                     : "parley worker list --endpoints \(witness.url)")

@@ -1,26 +1,26 @@
 public import Primitives
 
-/// What was delayed and has not arrived yet, up to a number and to a sum of bytes.
+/// A queue of delayed messages, bounded by count and total size.
 public struct DelayLine<Element: Sendable>: Sendable {
     private let most: Int
     private let mostBytes: Int
     @usableFromInline var agenda = Agenda<(element: Element, bytes: Int)>()
     @usableFromInline var bytesHeld = 0
 
-    /// Nothing waits; no more than so much ever will.
+    /// Creates an empty queue with the given limits.
     public init(most: Int = 4_096, bytes: Int = 64 << 20) {
         self.most = most
         mostBytes = bytes
     }
 
-    /// The bytes of what waits.
+    /// The total size of the queued elements, in bytes.
     public var bytes: Int { bytesHeld }
-    /// How many elements wait.
+    /// The number of queued elements.
     public var count: Int { agenda.count }
-    /// When the next one arrives.
+    /// When the next element is due.
     @inlinable public var deadline: Instant { agenda.first?.at ?? .never }
 
-    /// Keeps an element until then; false, and it is lost, if there is no room.
+    /// Queues an element until `due`. Returns false, and drops the element, if the queue is full.
     public mutating func hold(_ element: Element, bytes size: Int, until due: Instant) -> Bool {
         guard agenda.count < most, size <= mostBytes - bytesHeld else { return false }
         agenda.insert((element, size), at: due)
@@ -28,7 +28,8 @@ public struct DelayLine<Element: Sendable>: Sendable {
         return true
     }
 
-    /// The next element whose time has come. Each turn of a node asks for it, so it must cost nothing.
+    /// Removes and returns the next element that is due. It is called on every event loop iteration, so it
+    /// must be cheap.
     @inlinable public mutating func next(at now: Instant) -> Element? {
         guard let first = agenda.first, first.at <= now else { return nil }
         agenda.removeFirst()

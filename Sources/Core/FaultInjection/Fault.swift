@@ -1,28 +1,28 @@
-// What can be wrong with nodes and the links between them, as values.
+// Value types that describe injected faults of nodes and links.
 
 public import Primitives
 
-/// One thing that is wrong, for a while.
+/// An injected fault with an expiry time.
 public struct Fault: Sendable, Equatable {
-    /// What it does to messages or processes.
+    /// The effect of a fault on messages or processes.
     public enum Kind: Sendable, Equatable {
-        /// Messages from one node to another suffer; nil stands for every node.
+        /// Affects the messages from one node to another. Nil matches every node.
         case link(from: NodeID?, to: NodeID?, LinkEffect)
-        /// The nodes do not all reach each other.
+        /// A network partition.
         case partition(Partition)
-        /// A node stands still. No link is concerned: the node itself sees to it.
+        /// Pauses a node. The node applies this itself; no link is affected.
         case pause(NodeID)
-        /// Whatever a node writes to its log takes so much longer. The node itself sees to that, too.
+        /// Delays each of a node's log writes by the given time. The node applies this itself.
         case slowDisk(NodeID, Instant.Span)
     }
 
-    /// Its name, the same on every node.
+    /// The identifier, which is the same on every node.
     public let id: String
     package let kind: Kind
-    /// When it heals by itself.
+    /// When the fault expires.
     public let expires: Instant
 
-    /// Makes a fault of these parts.
+    /// Creates a fault.
     public init(id: String, kind: Kind, expires: Instant) {
         self.id = id
         self.kind = kind
@@ -30,74 +30,75 @@ public struct Fault: Sendable, Equatable {
     }
 }
 
-/// What a link does to the messages that it carries.
+/// The effect of a link fault on messages.
 public struct LinkEffect: Sendable, Equatable {
-    /// How likely a message is lost, from 0 to 1.
+    /// The probability that a message is dropped, from 0 to 1.
     public var drop = 0.0
-    /// How much later it arrives.
+    /// The delay added to each message.
     public var delay: FaultDelay?
-    /// How likely it arrives twice, from 0 to 1.
+    /// The probability that a message is duplicated, from 0 to 1.
     public var duplicate = 0.0
-    /// How likely those that are sent after it overtake it, from 0 to 1.
+    /// The probability that a message is held back so that later ones can overtake it, from 0 to 1.
     public var reorder = 0.0
-    /// Whether all of them are lost.
+    /// Whether all messages are dropped.
     public var blocks = false
-    /// What chance depends on: the same seed brings the same fate to the n-th message of each link.
+    /// The random seed. With the same seed, the n-th message on a given link is always treated the same way.
     public var seed: UInt64 = 0
 
-    /// A link that does nothing to them.
+    /// Creates an effect that leaves messages unchanged.
     public init() {}
 
-    /// Whether it does anything to them.
+    /// Whether any message can be affected.
     public var acts: Bool { blocks || drop > 0 || duplicate > 0 || reorder > 0 || delay != nil }
 
-    /// Whether all likelihoods are from 0 to 1, and the delay is one that a ``FaultTable`` takes.
+    /// Whether all probabilities are between 0 and 1, and the delay is valid.
     public var isSound: Bool {
         [drop, duplicate, reorder].allSatisfy { (0...1).contains($0) } && delay?.isSound != false
     }
 }
 
-/// How much later messages arrive.
+/// The range and distribution of an injected message delay.
 public struct FaultDelay: Sendable, Equatable {
-    /// How delays are spread between the least and the greatest.
+    /// The distribution of delays between the minimum and the maximum.
     public enum Distribution: String, Sendable, CaseIterable {
-        /// All are equally likely.
+        /// All delays are equally likely.
         case uniform
-        /// Those in the middle are likelier; the greatest is three standard deviations from the middle.
+        /// A normal distribution around the midpoint, with the maximum at three standard deviations.
         case normal
-        /// Most are near the least and a few are far from it (Pareto II of shape 2; the median is 5 % of the
-        /// way, and one message in a hundred takes the greatest).
+        /// A long-tailed distribution (Pareto II with shape 2). The median is at 5 % of the range, and one
+        /// message in a hundred gets the maximum.
         case pareto
     }
 
-    /// The longest delay that a message may have.
+    /// The longest allowed delay.
     public static let most = Instant.Span.seconds(10)
 
-    /// The least delay.
+    /// The minimum delay.
     public let least: Instant.Span
-    /// The greatest delay.
+    /// The maximum delay.
     public let greatest: Instant.Span
-    /// How they are spread.
+    /// The distribution of delays.
     public let distribution: Distribution
 
-    /// Makes a delay of these parts.
+    /// Creates a delay.
     public init(least: Instant.Span, greatest: Instant.Span, distribution: Distribution = .uniform) {
         self.least = least
         self.greatest = greatest
         self.distribution = distribution
     }
 
-    /// Whether 0 <= least <= greatest <= ``most``.
+    /// Whether 0 <= minimum <= maximum <= ``limit``.
     public var isSound: Bool { .zero <= least && least <= greatest && greatest <= Self.most }
 
-    /// Draws one.
+    /// Returns a random delay.
     func draw(_ random: inout SeededGenerator) -> Instant.Span {
         let width = Double(greatest.nanoseconds - least.nanoseconds)
         let share: Double
         switch distribution {
         case .uniform: share = random.unit()
         case .normal:
-            // The sum of twelve has a standard deviation of 1 (Irwin and Hall); it is never beyond six.
+            // The sum of twelve uniform values has a standard deviation of 1 (Irwin-Hall), and is within six
+            // of its mean.
             let deviation = (0..<12).reduce(-6.0) { sum, _ in sum + random.unit() }
             share = 0.5 + deviation / 6
         case .pareto: share = (1 / (1 - random.unit()).squareRoot() - 1) / 9
@@ -107,24 +108,24 @@ public struct FaultDelay: Sendable, Equatable {
 }
 
 extension SeededGenerator {
-    /// A number from 0 up to but not including 1.
+    /// Returns a uniform random number in `0..<1`.
     mutating func unit() -> Double { Double(next() >> 11) * 0x1p-53 }
 
-    /// Whether something of this likelihood happens.
+    /// Returns true with the given probability.
     mutating func happens(_ likelihood: Double) -> Bool { unit() < likelihood }
 }
 
-/// Which nodes do not reach which.
+/// A network partition.
 public enum Partition: Sendable, Equatable {
-    /// Nodes reach each other only within a group; those of the bridge are in all of them.
+    /// Nodes can reach each other only within a group. Bridge nodes belong to all groups.
     case groups([[NodeID]], bridge: [NodeID])
-    /// These don't reach those, but are reached by them.
+    /// Blocks messages from the `from` nodes to the `to` nodes, but not the opposite direction.
     case oneWay(from: [NodeID], to: [NodeID])
 
-    /// How many nodes it may name.
+    /// The maximum number of nodes in a partition.
     public static let most = 1_024
 
-    /// Whether it names no more nodes than ``most``.
+    /// Whether the partition lists at most ``maxNodes`` nodes.
     public var isSound: Bool {
         switch self {
         case .groups(let groups, let bridge): groups.reduce(bridge.count) { $0 + $1.count } <= Self.most
@@ -132,7 +133,7 @@ public enum Partition: Sendable, Equatable {
         }
     }
 
-    /// The links that it blocks.
+    /// The links that the partition blocks.
     public var blocked: Set<Way> {
         var links: Set<Way> = []
         func cut(_ sources: [NodeID], _ targets: [NodeID]) {
@@ -149,41 +150,41 @@ public enum Partition: Sendable, Equatable {
     }
 }
 
-/// One direction between two nodes.
+/// One direction of the link between two nodes.
 public struct Way: Hashable, Sendable {
-    /// Who sends.
+    /// The sender.
     public let from: NodeID
-    /// Who receives.
+    /// The receiver.
     public let to: NodeID
 
-    /// Makes the link.
+    /// Creates a directed link.
     public init(_ from: NodeID, _ to: NodeID) {
         self.from = from
         self.to = to
     }
 }
 
-/// How often faults did something.
+/// Counts of the messages affected by faults.
 public struct FaultHits: Sendable, Equatable {
-    /// Messages that a fault could have done something to.
+    /// Messages that matched a fault.
     public internal(set) var seen: UInt64 = 0
-    /// Messages lost by chance.
+    /// Messages dropped at random.
     public internal(set) var dropped: UInt64 = 0
-    /// Messages lost because the link was blocked.
+    /// Messages dropped because the link was blocked.
     public internal(set) var blocked: UInt64 = 0
-    /// Messages that arrived later.
+    /// Messages that were delayed.
     public internal(set) var delayed: UInt64 = 0
-    /// Messages that arrived twice.
+    /// Messages that were duplicated.
     public internal(set) var duplicated: UInt64 = 0
-    /// Messages that others could overtake.
+    /// Messages that were held back so that others could overtake them.
     public internal(set) var reordered: UInt64 = 0
-    /// Delayed messages that were lost because too many of them waited.
+    /// Delayed messages that were dropped because the delay queue was full.
     public internal(set) var overflowed: UInt64 = 0
 
-    /// Nothing happened.
+    /// Creates zeroed counters.
     public init() {}
 
-    /// What happened, by names that stay the same.
+    /// The counts with their stable names.
     public var byKind: [(kind: String, count: UInt64)] {
         [
             ("dropped", dropped), ("blocked", blocked), ("delayed", delayed), ("duplicated", duplicated),

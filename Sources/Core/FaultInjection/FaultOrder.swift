@@ -1,27 +1,27 @@
-// What one node tells the others about faults. The layout is in FaultInjection.docc.
+// The message that distributes faults between nodes. Its layout is described in FaultInjection.docc.
 
 public import Primitives
 
-/// An order about faults, from the node that was asked to another one.
+/// A command to set or heal faults, sent to a peer by the node that received the client's request.
 public struct FaultOrder: Sendable, Equatable {
-    /// What is to be done.
+    /// The change to make.
     public enum Action: Sendable, Equatable {
-        /// A fault begins, and ends after so long.
+        /// Starts a fault that expires after `ttl`.
         case set(id: String, Fault.Kind, ttl: Instant.Span)
-        /// The fault with this id ends, or all of them.
+        /// Heals the fault with this ID, or all faults if it is nil.
         case heal(id: String?)
     }
 
     /// The cluster that both nodes belong to.
     public var cluster: ClusterID
-    /// Who was asked.
+    /// The node that received the client's request.
     public var from: NodeID
-    /// Who is told.
+    /// The recipient.
     public var to: NodeID
-    /// What is to be done.
+    /// The change to make.
     public var action: Action
 
-    /// Makes an order of these parts.
+    /// Creates a command.
     public init(cluster: ClusterID, from: NodeID, to: NodeID, action: Action) {
         self.cluster = cluster
         self.from = from
@@ -32,7 +32,7 @@ public struct FaultOrder: Sendable, Equatable {
     private static let magic: UInt32 = 0x544c_4650  // "PFLT"
     private static let version: UInt8 = 1
 
-    /// The binary form.
+    /// Returns the binary encoding.
     public func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 96)
         writer.fixed(Self.magic)
@@ -55,7 +55,7 @@ public struct FaultOrder: Sendable, Equatable {
         return writer.take()
     }
 
-    /// Reads the binary form and refuses anything else.
+    /// Decodes the binary encoding. Throws if it is malformed.
     public init(decoding bytes: [UInt8]) throws(ByteReaderError) {
         guard bytes.count > 4 else { throw .truncated }
         var tail = ByteReader(bytes[(bytes.count - 4)...])
@@ -88,7 +88,7 @@ extension Fault.Kind {
         switch self {
         case .link(let from, let to, let effect):
             writer.byte(0)
-            // No node has the number 0.
+            // Node ID 0 is never assigned, so it encodes "any node".
             writer.counter(from ?? .zero)
             writer.counter(to ?? .zero)
             effect.encode(into: &writer)

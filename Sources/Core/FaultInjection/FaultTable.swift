@@ -1,34 +1,34 @@
 public import Primitives
 
-/// What becomes of a message.
+/// The decision on how to deliver a message.
 public enum FaultVerdict: Sendable, Equatable {
-    /// It arrives as it would without faults.
+    /// The message is delivered normally.
     case pass
-    /// It is lost: by chance, or because the link is cut.
+    /// The message is dropped, either at random or because the link is blocked.
     case drop(isCut: Bool)
-    /// It arrives so much later, and in so many copies.
+    /// The message is delivered after a delay, in the given number of copies.
     case deliver(after: Instant.Span, copies: Int)
 }
 
-/// Why a fault was not taken.
+/// The reason why a fault was rejected.
 public enum FaultError: Error, Sendable, Equatable {
-    /// There are ``FaultTable/most`` of them.
+    /// The table already holds ``FaultTable/maxFaults`` faults.
     case tooMany
-    /// It would not heal by itself soon enough, or its effect is not sound.
+    /// The fault's expiry time or effect is invalid.
     case unsound
 }
 
-/// The faults that act, and what they do to each message.
+/// The active faults and their effect on each message.
 ///
-/// The table of a node decides about the messages that this node sends: whoever carries them asks it once for
-/// each. It is a value without clocks, and chance comes from the faults' seeds alone: the n-th message of a
-/// link has the same fate whenever a fault of that seed is tried.
+/// A node's table applies to the messages that the node sends, and the transport consults it once per
+/// message. It reads no clock, and all randomness comes from the faults' seeds, so a given seed always treats
+/// the n-th message on a link the same way.
 public struct FaultTable: Sendable {
-    /// How many faults there may be.
+    /// The maximum number of active faults.
     public static let most = 256
-    /// The longest time for which a fault may act.
+    /// The maximum lifetime of a fault.
     public static let longest = Instant.Span.seconds(600)
-    /// The longest time for which a node may stand still.
+    /// The maximum duration of a pause.
     public static let longestPause = Instant.Span.seconds(60)
 
     fileprivate struct Entry {
@@ -39,29 +39,29 @@ public struct FaultTable: Sendable {
     }
 
     private var entries: [Entry] = []
-    /// What all faults did, those that are gone among them.
+    /// The totals for all faults, including expired and healed ones.
     public private(set) var total = FaultHits()
-    /// When the next fault heals by itself.
+    /// When the next fault expires.
     public private(set) var deadline = Instant.never
 
-    /// Nothing is wrong.
+    /// Creates an empty table.
     public init() {}
 
-    /// Whether nothing is wrong.
+    /// Whether no fault is active.
     public var isEmpty: Bool { entries.isEmpty }
-    /// How many faults there are.
+    /// The number of active faults.
     public var count: Int { entries.count }
-    /// The faults in the order in which they came, and what each of them did.
+    /// The faults in insertion order, with their counters.
     public var faults: [(fault: Fault, hits: FaultHits)] { entries.map { ($0.fault, $0.hits) } }
 
-    /// The fault that was set on a link, with these very ends.
+    /// Returns the link fault that was set with exactly these endpoints.
     public func fault(from: NodeID?, to: NodeID?) -> Fault? {
         entries.lazy.map(\.fault).first {
             if case .link(from, to, _) = $0.kind { true } else { false }
         }
     }
 
-    /// Adds a fault. It takes the place of the one with its id; answers that one.
+    /// Adds a fault. If one with the same ID exists, replaces and returns it.
     @discardableResult
     public mutating func set(_ fault: Fault, at now: Instant) throws(FaultError) -> Fault? {
         guard now < fault.expires, fault.expires <= now + Self.longest else { throw .unsound }
@@ -85,10 +85,10 @@ public struct FaultTable: Sendable {
         return nil
     }
 
-    /// Takes out the fault with this id, or all of them; answers those that it took out.
+    /// Removes the fault with this ID, or all faults if it is nil, and returns the removed faults.
     public mutating func heal(_ id: String?) -> [Fault] { remove { id == nil || $0.id == id } }
 
-    /// Takes out the faults whose time is over; answers them.
+    /// Removes and returns the expired faults.
     public mutating func expire(at now: Instant) -> [Fault] {
         guard deadline <= now else { return [] }
         return remove { $0.expires <= now }
@@ -105,7 +105,7 @@ public struct FaultTable: Sendable {
         deadline = entries.reduce(.never) { min($0, $1.fault.expires) }
     }
 
-    /// How much longer a node's disk takes for whatever it writes: as long as the worst fault says.
+    /// Returns the extra latency of a node's disk writes, which is the largest delay among its active faults.
     public func diskDelay(of node: NodeID, at now: Instant) -> Instant.Span {
         entries.reduce(.zero) { longest, entry in
             guard case .slowDisk(node, let delay) = entry.fault.kind, entry.fault.expires > now else {
@@ -115,12 +115,13 @@ public struct FaultTable: Sendable {
         }
     }
 
-    /// Whether no message at all goes this way.
+    /// Returns whether all messages in this direction are blocked.
     public func cuts(_ from: NodeID, _ to: NodeID, at now: Instant) -> Bool {
         entries.contains { $0.fault.expires > now && $0.blocks(from, to) }
     }
 
-    /// Counts a message that was lost because the way it came is cut: its sender did not know.
+    /// Counts an incoming message that was dropped because its link is blocked, which the sender did not
+    /// know.
     public mutating func noteCut(_ from: NodeID, _ to: NodeID, at now: Instant) {
         guard
             let place = entries.firstIndex(where: { $0.fault.expires > now && $0.blocks(from, to) })
@@ -131,11 +132,11 @@ public struct FaultTable: Sendable {
         total.blocked += 1
     }
 
-    /// Counts a delayed message that was lost because too many of them wait.
+    /// Counts a delayed message that was dropped because the delay queue was full.
     public mutating func noteOverflow() { total.overflowed += 1 }
 
-    /// Decides about one message of so many bytes that is about to be sent. Delays leave the order of a link
-    /// as it is, except that messages which are to be reordered are held longer, and do not hold up others.
+    /// Decides how to deliver an outgoing message. Delays preserve the order on a link, except that messages
+    /// chosen for reordering are held longer and do not hold up others.
     public mutating func decide(from: NodeID, to: NodeID, bytes: Int, at now: Instant) -> FaultVerdict {
         guard !entries.isEmpty else { return .pass }
         var isLost = false
@@ -168,15 +169,15 @@ public struct FaultTable: Sendable {
     }
 }
 
-/// Chance on one link, as one fault has it.
+/// The random state of one fault on one link.
 fileprivate struct Lane {
     var drop, duplicate, reorder, delay: SeededGenerator
-    /// When the last message arrives that is not reordered.
+    /// The delivery time of the last message that was not reordered.
     var last = Instant.zero
 
     init(_ seed: UInt64, _ link: Way) {
         var random = SeededGenerator(seed: seed)
-        // Another sequence for each link: the state is moved by the ends.
+        // Mix the endpoints into the seed, so that each link gets its own sequence.
         random = SeededGenerator(
             seed: random.next() ^ (link.from.rawValue &* 0x1_0000_0001) ^ link.to.rawValue << 20)
         drop = random.split()
@@ -187,7 +188,7 @@ fileprivate struct Lane {
 }
 
 extension FaultTable.Entry {
-    /// How much longer a reordered message is held.
+    /// The range of the extra delay for a reordered message.
     private static var overtaking: Range<Instant.Span> { .milliseconds(5)..<(.milliseconds(50)) }
 
     func blocks(_ from: NodeID, _ to: NodeID) -> Bool {
@@ -206,13 +207,13 @@ extension FaultTable.Entry {
         return effect
     }
 
-    /// What this fault alone does to a message that would arrive at `start`.
+    /// Applies this fault alone to a message that would otherwise arrive at `start`.
     mutating func draw(
         _ effect: LinkEffect, _ link: Way, from start: Instant
     ) -> (isLost: Bool, isDouble: Bool, isReordered: Bool, due: Instant) {
         var lane = lanes[link] ?? Lane(effect.seed, link)
         defer { lanes[link] = lane }
-        // Each is drawn for each message, so that none depends on how another one was decided.
+        // Draw every value for every message, so that no decision depends on the outcome of another.
         let isLost = lane.drop.happens(effect.drop)
         let isDouble = lane.duplicate.happens(effect.duplicate)
         let isReordered = lane.reorder.happens(effect.reorder)

@@ -1,26 +1,26 @@
-// Event messages by byte. The layout is in this target's documentation.
+// The binary encoding of event messages. The layout is described in this target's documentation.
 
 internal import Primitives
 
-/// A part of an event's body, with all that has to be known of the event.
+/// A fragment of an event's body, together with all of the event's metadata.
 struct EventPart: Equatable, Sendable {
     var id: EventID
     var topic: String
     var ttl, age: Instant.Span
     var hops: Int
-    /// Bytes of the whole body.
+    /// The length of the whole body, in bytes.
     var length: Int
     var part: Int
     var bytes: ArraySlice<UInt8>
 
-    /// How many parts a body of this length has.
+    /// Returns the number of fragments in a body of this length.
     static func count(of length: Int) -> Int {
         max(1, (length + EventOptions.partSize - 1) / EventOptions.partSize)
     }
 }
 
-/// What a node has, or a part of it: of the streams from the first to the last named one, those that are not
-/// listed are unknown to it.
+/// A summary of the events that a node has seen in the streams `first...last`. Streams in that range that are
+/// not listed are unknown to it.
 struct EventDigest: Equatable, Sendable {
     var wantsAnswer: Bool
     var first, last: EventStream
@@ -32,7 +32,7 @@ struct EventDigest: Equatable, Sendable {
     }
 }
 
-/// One event that a node has, as it tells the origin.
+/// A node's report to an event's origin that it has received the event.
 struct EventReceipt: Equatable, Sendable {
     var process, counter: UInt64
     var hops: Int
@@ -42,12 +42,12 @@ struct EventReceipt: Equatable, Sendable {
 enum EventMessage: Equatable, Sendable {
     case part(EventPart)
     case digest(EventDigest)
-    /// Tells the receiver, who published them, that the sender has these.
+    /// Reports to the origin that the sender has received these events.
     case receipts([EventReceipt])
-    /// Tells the sender of receipts that they were noted.
+    /// Acknowledges receipts.
     case noted([EventReceipt])
 
-    /// Receipts in one message at most.
+    /// The maximum number of receipts in one message.
     static let mostReceipts = 32
 
     func encode() -> [UInt8] {
@@ -157,7 +157,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// A number of hops; nobody counts further than this.
+    /// Reads a hop count, and rejects implausibly large values.
     fileprivate mutating func hops() throws(ByteReaderError) -> Int {
         let hops = try count()
         guard hops <= 1_000_000 else { throw .malformed }

@@ -1,36 +1,36 @@
-// The spreading of events as local states, steps and messages.
+// The states, transitions and messages of event dissemination.
 
 public import Primitives
 
-/// How an event stands on a node (Demers et al., section 1.3: susceptible, infective, removed).
+/// The state of an event on a node (Demers et al., section 1.3: susceptible, infective, removed).
 public enum EventState: String, SpecifiedState {
-    /// Nothing of it has come, as far as the node remembers.
+    /// The node has no record of the event.
     case unknown
-    /// Some of its parts have come.
+    /// Some of its fragments have arrived.
     case gathering
-    /// It is here, and pushed to some others in each round.
+    /// The event is stored, and is pushed to a few peers in each round.
     case spreading
-    /// It is here, and sent to those only that lack it.
+    /// The event is stored, and is sent only to peers that lack it.
     case kept
-    /// It was here, or is not waited for any more, and will not be delivered again.
+    /// The event was dropped or is no longer awaited, and will not be delivered again.
     case forgotten
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .unknown: "nothing of it has come"
-        case .gathering: "some of its parts have come"
-        case .spreading: "it is here, was delivered, and is pushed to some others in each round"
-        case .kept: "it is here, and sent to those only that lack it, as comparisons show"
-        case .forgotten: "it was here, or is not waited for any more: it will not be delivered again"
+        case .unknown: "no part of the event has arrived"
+        case .gathering: "some parts of the event have arrived"
+        case .spreading: "the event was delivered, and is pushed to a few peers in each round"
+        case .kept: "the event is stored, and is sent only to peers whose digests show that they lack it"
+        case .forgotten: "the event was dropped or is no longer awaited, and will not be delivered again"
         }
     }
 
-    /// Nobody knows it.
+    /// An event is initially unknown.
     public static var initial: EventState { .unknown }
 }
 
-/// What changes how an event stands on a node.
+/// The causes of a change in ``EventState``.
 public enum EventCause: String, SpecifiedCause {
     case published
     case part
@@ -41,21 +41,21 @@ public enum EventCause: String, SpecifiedCause {
     case abandoned
     case givenUp = "given_up"
 
-    /// What has to be so.
+    /// The condition under which the transition happens.
     public var condition: String {
         switch self {
         case .published: "a client publishes it on this node"
-        case .part: "a part of it comes, but others are missing"
-        case .whole: "its last missing part comes"
-        case .pushed: "it was pushed in so many rounds as an epidemic needs"
-        case .expired: "its time to live is over"
-        case .evicted: "others need its room"
-        case .abandoned: "no further part came in time"
-        case .givenUp: "more of its origin's events are missing than are waited for"
+        case .part: "a part arrives, but others are still missing"
+        case .whole: "the last missing part arrives"
+        case .pushed: "the event has been pushed for the configured number of rounds"
+        case .expired: "its time to live expires"
+        case .evicted: "its space is needed for newer events"
+        case .abandoned: "the remaining parts did not arrive in time"
+        case .givenUp: "there are too many gaps in the events from its origin"
         }
     }
 
-    /// From which states to which it leads.
+    /// The state transitions that this cause triggers.
     public var steps: [SpecifiedStep<EventState>] {
         switch self {
         case .published: [.init(.unknown, .spreading)]
@@ -69,32 +69,32 @@ public enum EventCause: String, SpecifiedCause {
     }
 }
 
-/// The messages by which events spread; the raw values stand in datagrams.
+/// The messages that disseminate events. The raw values appear in datagrams.
 public enum EventMessageKind: UInt8, SpecifiedMessage {
     case part = 1
     case digest = 2
     case receipts = 3
     case noted = 4
 
-    /// What it is called in answers.
+    /// The name shown in API responses.
     public var name: String { "\(self)" }
 
-    /// What it says.
+    /// A description of the message.
     public var meaning: String {
         switch self {
         case .part: "an event, or a part of a long one"
-        case .digest: "which events this node has: send what it lacks"
-        case .receipts: "this node has these events of yours, over so many hops"
-        case .noted: "that is known now"
+        case .digest: "lists the events that the sender has, so that the receiver can send the missing ones"
+        case .receipts: "reports to the origin which events the sender received, and after how many hops"
+        case .noted: "acknowledges receipts"
         }
     }
 }
 
 extension AlgorithmSpecification {
-    /// How news spread.
+    /// The specification of event dissemination.
     public static let event = AlgorithmSpecification(
-        "event", title: "Events: epidemic push, and comparisons that repair", purpose: .dissemination,
-        subject: "each event on this node (not told as transitions)",
+        "event", title: "Events: epidemic push with anti-entropy repair", purpose: .dissemination,
+        subject: "each event on this node (not recorded as transitions)",
         source: "Demers et al., Epidemic algorithms for replicated database maintenance, 1987",
         causes: EventCause.self, messages: EventMessageKind.self)
 }

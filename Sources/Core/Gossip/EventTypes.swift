@@ -1,22 +1,22 @@
 public import Primitives
 
-/// Identifies an event: who published it, in which process, as its how many-eth.
+/// Identifies an event by its origin node, that node's process, and a sequence number.
 public struct EventID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The node that published it.
     public var origin: NodeID
-    /// That node's process.
+    /// The origin's process number.
     public var process: UInt64
-    /// One for that process's first event.
+    /// The sequence number within that process, starting at 1.
     public var counter: UInt64
 
-    /// Makes an identifier.
+    /// Creates an identifier.
     public init(origin: NodeID, process: UInt64, counter: UInt64) {
         self.origin = origin
         self.process = process
         self.counter = counter
     }
 
-    /// Reads what ``description`` wrote; nil for anything else.
+    /// Parses the format of ``description``. Returns nil for any other text.
     public init?(_ text: some StringProtocol) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 3, let origin = UInt64(parts[0]), let process = UInt64(parts[1], radix: 16),
@@ -37,101 +37,100 @@ public struct EventID: Hashable, Comparable, Sendable, CustomStringConvertible {
     var stream: EventStream { EventStream(origin: origin, process: process) }
 }
 
-/// What was published, as one node has it.
+/// A published event, as stored on one node.
 public struct Event: Equatable, Sendable {
     package var id: EventID
-    /// What it is about.
+    /// The topic.
     public var topic: String
-    /// What was published.
+    /// The payload.
     public var body: [UInt8]
-    /// How long after being published it is forgotten.
+    /// How long after publication the event expires.
     public var ttl: Instant.Span
-    /// Over how many datagrams it came here; zero at its origin.
+    /// The number of hops that it took to reach this node. Zero at its origin.
     public var hops: Int
-    /// How old it was when it came: the time it was kept by the nodes on its way, without the time on the
-    /// wire.
+    /// Its age on arrival: the time it spent on other nodes, excluding network transit.
     public var age: Instant.Span
-    /// When it came.
+    /// When it arrived.
     public var received: Instant
-    /// Its place in the order in which this node had its events, from 1.
+    /// Its position in this node's arrival order, starting at 1.
     public var place: UInt64
 
-    /// When it is forgotten here.
+    /// When it expires on this node.
     public var expires: Instant { received + (ttl - age) }
 }
 
-/// Why an event can't be published.
+/// The reason why an event can't be published.
 public enum EventRefusal: Error, Equatable, Sendable {
-    /// Empty, or longer than ``EventOptions/longestTopic`` bytes.
+    /// The topic is empty or longer than ``EventOptions/maxTopicBytes``.
     case badTopic
-    /// Longer than ``EventOptions/longestBody`` bytes.
+    /// The body is longer than ``EventOptions/maxBodyBytes``.
     case bodyTooLong
-    /// Not above zero, or beyond ``EventOptions/longestTTL``.
+    /// The TTL is not positive, or exceeds ``EventOptions/maxTTL``.
     case badTTL
-    /// This node has published half as many as a node keeps, or half the bytes, and they are not forgotten
-    /// yet.
+    /// This node's own unexpired events already use half of the count or byte limit.
     case tooMany
 }
 
-/// How ``Events`` goes about it. The defaults and their reasons are in this target's documentation.
+/// The settings of ``EventGossip``. This target's documentation explains the defaults.
 public struct EventOptions: Sendable, Equatable {
-    /// News are sent on once in each round.
+    /// The interval between gossip rounds.
     public var round = Instant.Span.milliseconds(200)
-    /// To so many others.
+    /// The number of peers that a new event is pushed to in each round.
     public var fanout = 3
-    /// In so many rounds.
+    /// The number of rounds in which a new event is pushed.
     public var pushes = 4
-    /// In every so many rounds a node compares what it has with another one.
+    /// The number of rounds between anti-entropy exchanges with a random peer.
     public var compareEvery = 5
-    /// Events that are kept at most, and the bytes of their topics and bodies.
+    /// The maximum number of stored events, and the maximum total size of their topics and bodies.
     public var mostEvents = 1_024, mostBytes = 1 << 20
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 
-    /// Bytes of a topic and of a body: 4 KiB, and the times of its publication before them.
+    /// The maximum sizes of a topic and a body. A body is 4 KiB plus a prefix with its publication
+    /// timestamps.
     public static let longestTopic = 128, longestBody = 4_096 + 18
-    /// The longest that an event is kept.
+    /// The maximum time to live of an event.
     public static let longestTTL = Instant.Span.seconds(86_400)
-    /// Bytes of a body in one datagram.
+    /// The number of body bytes per datagram.
     static let partSize = 960
-    /// Datagrams with events that leave in one round, and in answer to one comparison.
+    /// The maximum number of event datagrams sent per round, and in response to one digest.
     static let mostInRound = 48, mostInRepair = 32
-    /// Events of which only some parts have come.
+    /// The maximum number of partially received events.
     static let mostPartial = 32
-    /// Other nodes.
+    /// The maximum number of peers.
     public static let mostPeers = 1_024
 }
 
-/// Who has an event, as its origin knows.
+/// The nodes that have received an event, as far as its origin knows.
 public struct EventCoverage: Sendable {
-    /// One node that has it.
+    /// A node that has received the event.
     public struct Entry: Equatable, Sendable {
         package var node: NodeID
-        /// Over how many datagrams it came there.
+        /// The number of hops that the event took to reach the node.
         public var hops: Int
-        /// How old it was then; see ``Event/age``.
+        /// The event's age on arrival; see ``Event/age``.
         public var age: Instant.Span
     }
 
-    /// The nodes that have it, by number.
+    /// The nodes that have the event, ordered by ID.
     public var reached: [Entry]
 }
 
-/// What happened since the node started.
+/// Event gossip counters since the node started.
 public struct EventCounters: Equatable, Sendable {
-    /// Own events, those that came from others, and copies of what was here already.
+    /// Events published here, events received from peers, and duplicates.
     public var published: UInt64 = 0, delivered: UInt64 = 0, duplicates: UInt64 = 0
-    /// Events that went because they were too old, and because there were too many.
+    /// Events dropped because they expired, and because the store was full.
     public var expired: UInt64 = 0, evicted: UInt64 = 0
-    /// Events that were never seen and will not be taken any more, because too many gaps were open.
+    /// Missing events that will no longer be accepted, because too many gaps were open.
     public var givenUp: UInt64 = 0
-    /// Comparisons with others, and datagrams sent to repair what those lacked.
+    /// Anti-entropy exchanges started, and events resent to peers that lacked them.
     public var comparisons: UInt64 = 0, repairs: UInt64 = 0
-    /// Datagrams sent, and bytes of payload.
+    /// Datagrams sent, and payload bytes sent and received.
     public var sent: UInt64 = 0, bytesSent: UInt64 = 0, bytesReceived: UInt64 = 0
-    /// Datagrams that made no sense, those of unknown nodes, and events that unknown nodes have published.
+    /// Malformed datagrams, datagrams from unknown nodes, and events published by unknown nodes.
     public var malformed: UInt64 = 0, unknownSenders: UInt64 = 0, unknownOrigins: UInt64 = 0
-    /// Events of processes before the last but one of their node.
+    /// Events from a process older than its node's two most recent ones.
     public var stale: UInt64 = 0
 }

@@ -1,8 +1,8 @@
 internal import Primitives
 
-/// Pushing, comparing, and telling the origin.
+/// Push, anti-entropy and receipts.
 extension Events {
-    /// Sends news to random others: those first that were pushed least.
+    /// Pushes new events to random peers, starting with those that were pushed least often.
     mutating func push(at now: Instant, into effects: inout [Effect]) {
         let news = kept.indices.filter { kept[$0].pushesLeft > 0 }.sorted {
             (kept[$1].pushesLeft, $0) < (kept[$0].pushesLeft, $1)
@@ -51,7 +51,7 @@ extension Events {
         }
     }
 
-    // MARK: Taking
+    // MARK: Receiving
 
     mutating func take(_ part: EventPart, at now: Instant, into effects: inout [Effect]) {
         guard origins.contains(part.id.origin) else {
@@ -72,7 +72,7 @@ extension Events {
         var parts = [ArraySlice<UInt8>?](repeating: nil, count: count)
         let place = partial.firstIndex { $0.first.id == part.id }
         if let place {
-            // Another copy that does not fit what is here is of no use.
+            // Ignore a fragment that is inconsistent with those already received.
             guard partial[place].first.length == part.length, partial[place].first.topic == part.topic else {
                 counters.malformed += 1
                 return
@@ -97,12 +97,12 @@ extension Events {
                 hops: part.hops + 1, age: part.age, received: now, place: 0), into: &effects)
     }
 
-    // MARK: Comparing
+    // MARK: Anti-entropy
 
-    /// Tells a peer what was seen here: of as many streams as fit, beginning where the last digest ended.
+    /// Sends a digest of as many streams as fit in a datagram, starting where the previous digest ended.
     mutating func sendDigest(to peer: NodeID, wantsAnswer: Bool, into effects: inout [Effect]) {
         var digest = EventDigest(wantsAnswer: wantsAnswer, first: cursor, last: .last, streams: [])
-        // A kind, a truth value, and four numbers of ten bytes at the most.
+        // The header is a kind, a Boolean, and four varints of at most ten bytes each.
         var size = 42
         for (stream, counters) in seen where stream >= cursor {
             var writer = ByteWriter(capacity: 32)
@@ -118,7 +118,7 @@ extension Events {
         send(.digest(digest), to: peer, into: &effects)
     }
 
-    /// Sends what the peer lacks, oldest first, and says what is here if it wants to know.
+    /// Sends the events that the peer lacks, oldest first, and replies with a digest if it requested one.
     mutating func compare(
         _ digest: EventDigest, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -141,7 +141,8 @@ extension Events {
 
     // MARK: Receipts
 
-    /// Tells origins what came of theirs, again and again until they have noted it, at growing intervals.
+    /// Sends receipts to the events' origins, and retries with exponential backoff until they are
+    /// acknowledged.
     mutating func tellOrigins(at now: Instant, into effects: inout [Effect]) {
         var receipts: [NodeID: [EventReceipt]] = [:]
         for place in kept.indices {
@@ -158,7 +159,8 @@ extension Events {
         }
     }
 
-    /// Notes who has this node's events, and says that it has noted it: also for what is no more here.
+    /// Records that a peer has received this node's events. Acknowledges all receipts, even for events that
+    /// are no longer stored.
     mutating func note(_ receipts: [EventReceipt], from peer: NodeID, into effects: inout [Effect]) {
         for receipt in receipts {
             let id = EventID(origin: own, process: receipt.process, counter: receipt.counter)
@@ -178,7 +180,7 @@ extension Events {
 }
 
 extension EventStream {
-    /// The least stream that is greater.
+    /// Creates the smallest stream identifier greater than `stream`.
     init(after stream: EventStream) {
         self = stream
         if process < .max {

@@ -1,52 +1,50 @@
-// Spreading news without a leader and without a quorum: epidemic push, and comparison with random others that
-// repairs what was lost (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
+// Event dissemination without a leader or a quorum: epidemic push, plus anti-entropy with random peers to
+// repair losses (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
 
 public import Primitives
 
-/// One node's part in spreading events. Every process of a node delivers each event at most once.
+/// The event gossip state of one node. Each process of a node delivers each event at most once.
 ///
-/// Whoever owns it sends what it says as datagrams, which may be lost, and calls ``wake(at:into:)`` when
-/// ``deadline`` has come.
+/// The owner sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
 public struct Events: Sendable {
-    /// What is to be done.
+    /// An action for the owner to perform.
     public enum Effect: Equatable, Sendable {
-        /// Send a datagram of at most ``MembershipOptions/longestPayload`` bytes.
+        /// Send a datagram of at most ``MembershipOptions/maxPayloadBytes`` bytes.
         case send(to: NodeID, payload: [UInt8])
-        /// This node has an event now, its own or another node's.
+        /// Deliver a new event, which was published by this node or by a peer.
         case deliver(Event)
     }
 
-    /// An event that is kept.
     struct Kept: Sendable {
         var event: Event
-        /// In how many rounds it still has to be pushed.
+        /// The number of remaining rounds in which the event is pushed.
         var pushesLeft: Int
-        /// When to tell the origin again that it is here, and how long to wait after that; nil once it is
-        /// known.
+        /// When to send the next receipt to the origin, and the backoff after that. Nil once it is
+        /// acknowledged.
         var receipt: (at: Instant, wait: Instant.Span)?
-        /// At the origin: who has it.
+        /// The nodes that have sent a receipt. Used only at the origin.
         var reached: [NodeID: EventCoverage.Entry] = [:]
     }
 
-    /// An event of which some parts have come.
+    /// A partially received event.
     struct Partial: Sendable {
         var first: EventPart
         var received: Instant
         var parts: [ArraySlice<UInt8>?]
     }
 
-    /// The node itself.
+    /// This node's ID.
     public let own: NodeID
-    /// Its process.
+    /// This node's process number.
     public let process: UInt64
-    /// How it goes about it.
+    /// The settings.
     public let options: EventOptions
-    /// What happened so far.
+    /// The counters since startup.
     public internal(set) var counters = EventCounters()
     /// When ``wake(at:into:)`` must be called.
     public private(set) var deadline: Instant
 
-    /// In the order in which they came.
+    /// The stored events, in arrival order.
     var kept: [Kept] = []
     var keptBytes = 0
     var seen: [(stream: EventStream, counters: SeenCounters)] = []
@@ -55,19 +53,19 @@ public struct Events: Sendable {
     var origins: Set<NodeID>
     var random: SeededGenerator
     var rounds: UInt64 = 0
-    /// Where the next digest begins if not all streams fit into one.
+    /// The stream at which the next digest starts, if not all streams fit into one.
     var cursor = EventStream.first
     private var published: UInt64 = 0
-    /// The place of the newest event that came, and of the newest that went: who has seen less than that has
-    /// missed some.
+    /// The positions of the newest event received and the newest event dropped. A reader whose position is
+    /// before the latter has missed events.
     public private(set) var placed: UInt64 = 0, dropped: UInt64 = 0
 
-    /// Has no events. These peers may publish, and are sent to.
+    /// Creates an empty store that exchanges events with the given peers.
     ///
     /// - Parameters:
-    ///   - process: Greater for every process that this node runs.
-    ///   - peers: The cluster's other nodes; at most ``EventOptions/mostPeers``, the rest is left out.
-    ///   - options: The round must be above zero.
+    ///   - process: Must increase with every restart of this node.
+    ///   - peers: The cluster's other nodes. Any beyond ``EventOptions/maxPeers`` are ignored.
+    ///   - options: The round interval must be positive.
     public init(
         own: NodeID, process: UInt64, peers: [NodeID], options: EventOptions = EventOptions(), seed: UInt64,
         at now: Instant
@@ -82,12 +80,12 @@ public struct Events: Sendable {
         deadline = now + random.next(in: .zero..<options.round)
     }
 
-    /// Publishes an event. It is delivered here at once, and sent on in the next round.
+    /// Publishes an event. It is delivered locally at once, and pushed to peers in the next round.
     ///
     /// - Parameters:
-    ///   - topic: At most ``EventOptions/longestTopic`` bytes.
-    ///   - body: At most ``EventOptions/longestBody`` bytes.
-    ///   - ttl: How long it is kept and handed to those who were away.
+    ///   - topic: At most ``EventOptions/maxTopicBytes`` bytes.
+    ///   - body: At most ``EventOptions/maxBodyBytes`` bytes.
+    ///   - ttl: How long the event is stored and offered to nodes that missed it.
     public mutating func publish(
         topic: String, body: [UInt8], ttl: Instant.Span, at now: Instant, into effects: inout [Effect]
     ) throws(EventRefusal) -> EventID {
@@ -108,8 +106,8 @@ public struct Events: Sendable {
         return id
     }
 
-    /// Takes a datagram that `peer` sent. What is malformed, or from an unknown node, is counted and changes
-    /// nothing.
+    /// Handles a datagram from `peer`. Malformed datagrams and those from unknown nodes are counted and
+    /// ignored.
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -130,7 +128,7 @@ public struct Events: Sendable {
         }
     }
 
-    /// Does what is due. Calling it too early does nothing.
+    /// Runs a gossip round if one is due.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
         guard deadline <= now else { return }
         deadline = now + options.round
@@ -145,16 +143,16 @@ public struct Events: Sendable {
         }
     }
 
-    /// Sends to these of the known nodes from now on: to those that are not taken for dead, for example. From
-    /// all known nodes events are still taken.
+    /// Restricts sending to these known nodes, for example to those not considered dead. Events are still
+    /// accepted from all known nodes.
     public mutating func send(to peers: [NodeID]) {
         self.peers = Set(peers).intersection(origins).subtracting([own]).sorted()
     }
 
-    /// The nodes whose events are taken, but for this one.
+    /// The peers whose events are accepted.
     public var known: Set<NodeID> { origins.subtracting([own]) }
 
-    /// Makes a node known that was not at the beginning, and sends to it; false if there are too many.
+    /// Adds a peer. Returns false if it is already known or there are too many peers.
     public mutating func add(_ peer: NodeID) -> Bool {
         guard peer != own, !origins.contains(peer), origins.count <= EventOptions.mostPeers else {
             return false
@@ -164,8 +162,8 @@ public struct Events: Sendable {
         return true
     }
 
-    /// Takes nothing from this node any more, and sends nothing to it; false if it was not known. Its events
-    /// stay until they are too old. If it were added again, they could be delivered again.
+    /// Removes a peer, and returns false if it was unknown. Its events stay until they expire, and could be
+    /// delivered again if the peer were added back.
     public mutating func remove(_ peer: NodeID) -> Bool {
         guard peer != own, origins.remove(peer) != nil else { return false }
         peers.removeAll { $0 == peer }
@@ -173,20 +171,20 @@ public struct Events: Sendable {
         return true
     }
 
-    // MARK: Looking
+    // MARK: Queries
 
-    /// Whether nothing is kept.
+    /// Whether no events are stored.
     public var isEmpty: Bool { kept.isEmpty }
 
-    /// What is kept here, in the order in which it came.
+    /// The stored events, in arrival order.
     public var stored: [Event] { kept.map(\.event) }
 
-    /// Those after a place in the order in which they came, the first ones first.
+    /// Returns the stored events after a position, in arrival order.
     ///
     /// - Parameters:
-    ///   - topic: Only of this topic, or of all if nil.
-    ///   - place: See ``Event/place``; zero for the first.
-    ///   - limit: So many at most.
+    ///   - topic: The topic to match, or nil for all topics.
+    ///   - position: See ``Event/position``. Zero starts at the beginning.
+    ///   - limit: The maximum number of events.
     public func stored(topic: String?, after place: UInt64, limit: Int) -> [Event] {
         var found: [Event] = []
         for kept in kept where kept.event.place > place && (topic == nil || kept.event.topic == topic) {
@@ -196,10 +194,10 @@ public struct Events: Sendable {
         return found
     }
 
-    /// One event; nil if it is not here (any more).
+    /// Returns an event, or nil if it is not stored.
     public func event(_ id: EventID) -> Event? { kept.first { $0.event.id == id }?.event }
 
-    /// How an event stands here.
+    /// Returns the state of an event on this node.
     public func state(of id: EventID) -> EventState {
         if let kept = kept.first(where: { $0.event.id == id }) {
             return kept.pushesLeft > 0 ? .spreading : .kept
@@ -208,15 +206,15 @@ public struct Events: Sendable {
         return hasSeen(id) ? .forgotten : .unknown
     }
 
-    /// Who has an event, as this node knows: all who told so if it is the origin, and else only itself. Nil
-    /// if the event is not here (any more).
+    /// Returns the nodes known to have an event. The origin lists all nodes that sent a receipt; other nodes
+    /// list only themselves. Returns nil if the event is not stored.
     public func coverage(of id: EventID) -> EventCoverage? {
         guard let kept = kept.first(where: { $0.event.id == id }) else { return nil }
         let here = EventCoverage.Entry(node: own, hops: kept.event.hops, age: kept.event.age)
         return EventCoverage(reached: (kept.reached.values + [here]).sorted { $0.node < $1.node })
     }
 
-    // MARK: Keeping
+    // MARK: Storage
 
     var ownStream: EventStream { EventStream(origin: own, process: process) }
 
@@ -224,7 +222,7 @@ public struct Events: Sendable {
         seen.first { $0.stream == id.stream }?.counters.contains(id.counter) ?? false
     }
 
-    /// Keeps an event that was not seen before, and delivers it.
+    /// Stores and delivers an event that has not been seen before.
     mutating func keep(_ event: Event, into effects: inout [Effect]) {
         var event = event
         placed += 1
@@ -252,12 +250,12 @@ public struct Events: Sendable {
         _ = counters.insert(id.counter)
         let place = seen.firstIndex { $0.stream > id.stream } ?? seen.count
         seen.insert((id.stream, counters), at: place)
-        // Two processes of a node are remembered: its present one, and the one before.
+        // Remember only two processes per node: the current one and the previous one.
         let processes = seen.filter { $0.stream.origin == id.origin }
         if processes.count > 2 { seen.removeAll { $0.stream == processes[0].stream } }
     }
 
-    /// Whether a process is older than the two of its node that are remembered.
+    /// Returns whether a stream's process is older than the two that are remembered for its node.
     func isStale(_ stream: EventStream) -> Bool {
         let processes = seen.filter { $0.stream.origin == stream.origin }
         return processes.count >= 2 && stream.process < processes[0].stream.process

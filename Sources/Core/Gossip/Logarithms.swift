@@ -1,5 +1,6 @@
-// The logarithm and the exponential, since nothing but the standard library is imported here. Exact to about
-// 1e-15 of the result: more than timeouts and suspicion levels need, and the same on every machine.
+// Logarithm and exponential functions, because this target imports only the standard library. The relative
+// error is about 1e-15, which is enough for timeouts and suspicion levels, and results are identical on every
+// machine.
 
 /// The natural logarithm of a finite number above zero.
 func naturalLogarithm(_ value: Double) -> Double {
@@ -19,7 +20,7 @@ func naturalLogarithm(_ value: Double) -> Double {
 /// The logarithm to base 2 of a finite number above zero.
 func binaryLogarithm(_ value: Double) -> Double { naturalLogarithm(value) / 0.6931471805599453 }
 
-/// e to the power of a number; zero far below, and held at e^700 above.
+/// Returns e to the power of `value`. Returns zero below -700, and is capped at e^700.
 func exponential(_ value: Double) -> Double {
     if value < -700 { return 0 }
     let value = min(value, 700)

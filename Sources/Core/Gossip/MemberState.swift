@@ -1,31 +1,31 @@
-// What one node can believe of another, and which of two beliefs is the newer one.
+// SWIM member states, and the precedence of updates about them.
 
 public import Primitives
 
-/// What is believed of a member. At one incarnation a later case overrides an earlier one.
+/// A node's view of a member. Within one incarnation, a later case overrides an earlier one.
 public enum MemberState: UInt8, Comparable, Sendable, CaseIterable {
-    /// Nothing speaks against it.
+    /// There is no evidence of a failure.
     case alive
-    /// A probe of it failed; it is taken for dead unless it objects in time.
+    /// A probe failed. The member is declared dead unless it refutes the suspicion in time.
     case suspect
-    /// It did not object in time.
+    /// The member did not refute the suspicion in time.
     case dead
-    /// It said that it goes away.
+    /// The member announced that it is leaving.
     case left
 
-    /// Orders by what overrides what.
+    /// Orders states by precedence.
     public static func < (a: MemberState, b: MemberState) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// Which life of a member a statement is about: first its process, then how often that one has objected to
-/// being suspected (SWIM, section 4.2). Only the member itself makes a new one.
+/// A member's incarnation: its process number, then the number of refutations by that process (SWIM, section
+/// 4.2). Only the member itself creates a new incarnation.
 public struct Incarnation: Hashable, Comparable, Sendable {
-    /// Greater for every process that the node has run; zero if nothing is known of it.
+    /// Increases with every restart of the node. Zero if unknown.
     public var process: UInt64
-    /// How often that process has refuted what was said of it.
+    /// The number of times that this process has refuted an update about itself.
     public var refutation: UInt32
 
-    /// Makes an incarnation.
+    /// Creates an incarnation.
     public init(process: UInt64, refutation: UInt32 = 0) {
         self.process = process
         self.refutation = refutation
@@ -37,53 +37,54 @@ public struct Incarnation: Hashable, Comparable, Sendable {
     }
 }
 
-/// A statement about a member: what is gossiped.
+/// A gossiped update about a member's state.
 struct Rumour: Equatable, Sendable {
     var member: NodeID
     var state: MemberState
     var incarnation: Incarnation
-    /// Who first said so: the member itself, or whose probe failed, or whose patience ended.
+    /// The node that originated the update: the member itself, or the node whose probe failed or whose
+    /// suspicion timed out.
     var source: NodeID
 
-    /// Whether this is news to who believes that the member is in this state at this incarnation. The order
-    /// is total, so nodes that have heard the same rumours believe the same, in whatever order they came.
+    /// Returns whether this update takes precedence over the given state and incarnation. The order is total,
+    /// so nodes that receive the same updates agree regardless of arrival order.
     func overrides(_ state: MemberState, _ incarnation: Incarnation) -> Bool {
         if isPlanted(.rumoursForgetIncarnations) { return self.state > state }
         return (self.incarnation, self.state) > (incarnation, state)
     }
 }
 
-/// Why a node changed its mind about a member.
+/// The reason why a node changed its view of a member.
 public enum TransitionCause: Equatable, Sendable {
-    /// Neither the member nor any of the helpers that were asked answered in time; `nacks` helpers said so.
+    /// No direct or indirect ack arrived in time. `nacks` helpers reported that they got no response either.
     case probeFailed(sequence: UInt32, helpers: [NodeID], nacks: Int)
-    /// Another node said so, and had it from `source`.
+    /// A peer gossiped an update that originated at `source`.
     case rumour(from: NodeID, source: NodeID)
-    /// The member itself objected to what was said of its present process.
+    /// The member refuted an update about its current process.
     case refuted(from: NodeID)
-    /// The member itself said so, in a message of its own.
+    /// The member reported the change directly.
     case ownWord
-    /// The time to object was over; these had found the member unreachable.
+    /// The suspicion timed out. The listed nodes had found the member unreachable.
     case suspicionExpired(by: [NodeID])
-    /// A new process of the member was heard of, from this node.
+    /// The given node reported a new process of the member.
     case restarted(from: NodeID)
-    /// This node was said to be suspect or dead, by `source`, and objects.
+    /// This node refuted the claim by `source` that it is suspect or dead.
     case objected(to: MemberState, source: NodeID)
-    /// The node was told to go.
+    /// This node was instructed to leave.
     case told
 }
 
-/// A change of what a node believes of a member, or of itself.
+/// A change in a node's view of a member, or of itself.
 public struct MemberTransition: Equatable, Sendable {
-    /// Of whom.
+    /// The member whose state changed.
     public var member: NodeID
-    /// What was believed before.
+    /// The previous state.
     public var from: MemberState
-    /// What is believed now.
+    /// The new state.
     public var to: MemberState
-    /// At which incarnation.
+    /// The incarnation that the new state applies to.
     public var incarnation: Incarnation
     package var cause: TransitionCause
-    /// When, on the node's own clock.
+    /// The time of the change, on the local monotonic clock.
     public var at: Instant
 }

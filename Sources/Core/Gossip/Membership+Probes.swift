@@ -1,8 +1,8 @@
 internal import Primitives
 
-/// Probing: one member in each period, directly and then through others (SWIM, sections 3.1 and 4.3).
+/// Probes one member per period, first directly and then through helpers (SWIM, sections 3.1 and 4.3).
 extension Membership {
-    /// Turns the present probe and, when its period is over, begins the next one.
+    /// Advances the current probe, and starts the next one when the period ends.
     mutating func turnProbe(at now: Instant, into effects: inout [Effect]) {
         if let probe, !probe.hasAskedHelpers, !probe.isAnswered, probe.timeout <= now, now < nextPeriod {
             if isPlanted(.noHelpers) { return }
@@ -29,8 +29,8 @@ extension Membership {
         send(.ping(number), to: target, at: now, into: &effects)
     }
 
-    /// A member that is taken for dead may have come back, or the way to it may have healed. The ping says
-    /// that it is taken for dead; it objects if it lives.
+    /// Pings a dead member, which may have restarted or become reachable again. The ping says that it is
+    /// considered dead, so that it can refute that.
     private mutating func probeDead(at now: Instant, into effects: inout [Effect]) {
         let dead = members.filter { $0.state == .dead }.map(\.id)
         guard !dead.isEmpty else { return }
@@ -41,7 +41,7 @@ extension Membership {
         send(.ping(number), to: target, at: now, into: &effects)
     }
 
-    /// A dead probe that was not answered changes nothing but what is known of the way.
+    /// An unanswered probe of a dead member updates only the link's reachability.
     private mutating func concludeDeadProbe() {
         guard let target = deadProbe?.target, let place = place(of: target) else { return }
         deadProbe = nil
@@ -49,7 +49,7 @@ extension Membership {
         members[place].reachedThrough = false
     }
 
-    /// The next member of this round, each of which goes through all of them in an order of its own.
+    /// Returns the next probe target. Each round visits all members in a new random order.
     private mutating func nextTarget() -> NodeID? {
         if let target = again {
             again = nil
@@ -81,7 +81,7 @@ extension Membership {
         for helper in helpers { send(.pingRequest(number, target), to: helper, at: now, into: &effects) }
     }
 
-    /// Judges the probe whose period is over.
+    /// Evaluates the probe whose period has ended.
     private mutating func conclude(at now: Instant, into effects: inout [Effect]) {
         guard let probe else { return }
         self.probe = nil
@@ -96,12 +96,12 @@ extension Membership {
         members[place].reachedThrough = probe.isAnsweredThrough
         if probe.isAnsweredThrough {
             health.note(-1)
-            // Once may be a lost datagram: look again at once. Twice is a broken way.
+            // One miss may be a lost datagram, so probe again next. Two misses indicate a broken link.
             if missed == 1 { again = probe.target }
             return
         }
         counters.failedProbes += 1
-        // Helpers that did not even say that they had no answer: perhaps it is this node that does not hear.
+        // Missing nacks suggest that this node itself is failing to receive messages.
         health.note(probe.helpers.isEmpty ? 1 : probe.helpers.count - probe.nacks.count)
         guard members[place].state <= .suspect else { return }
         let rumour = Rumour(
@@ -171,7 +171,7 @@ extension Membership {
         }
     }
 
-    // MARK: Helping others
+    // MARK: Indirect probes for peers
 
     private mutating func help(
         _ asker: NodeID, _ number: UInt32, _ target: NodeID, at now: Instant, into effects: inout [Effect]
@@ -190,7 +190,7 @@ extension Membership {
         }
         counters.helps += 1
         let mine = nextSequence()
-        // The asker's period has about this much left: the nack must be there before it ends.
+        // About this much of the requester's period remains, and the nack must arrive before it ends.
         let left = options.period - min(options.probeTimeout, options.period)
         helps.append(
             Help(
@@ -200,7 +200,7 @@ extension Membership {
         send(.ping(mine), to: target, at: now, into: &effects)
     }
 
-    /// Tells askers that there is no answer yet, and forgets what is over.
+    /// Sends the nacks that are due, and removes expired indirect probes.
     mutating func turnHelps(at now: Instant, into effects: inout [Effect]) {
         for place in helps.indices where !helps[place].hasNacked && helps[place].nackAt <= now {
             helps[place].hasNacked = true

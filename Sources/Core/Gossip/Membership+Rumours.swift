@@ -1,8 +1,8 @@
 internal import Primitives
 
-/// Believing, doubting and objecting (SWIM, section 4.2).
+/// Gossip updates, suspicion and refutation (SWIM, section 4.2).
 extension Membership {
-    /// Takes over what was said of a member, if it is news.
+    /// Applies an update about a member if it takes precedence over the current view.
     mutating func take(_ rumour: Rumour, from peer: NodeID, at now: Instant, into effects: inout [Effect]) {
         if rumour.member == own {
             object(to: rumour, at: now, into: &effects)
@@ -35,7 +35,7 @@ extension Membership {
             ? .restarted(from: peer) : .refuted(from: peer)
     }
 
-    /// Makes the rumour this node's own opinion and passes it on.
+    /// Applies the update to this node's view and queues it for gossip.
     private mutating func adopt(
         _ rumour: Rumour, at place: Int, cause: TransitionCause, _ now: Instant, into effects: inout [Effect]
     ) {
@@ -61,7 +61,7 @@ extension Membership {
                     cause: cause, at: now)))
     }
 
-    /// A member was found unreachable, by this node or by another one.
+    /// Handles a report, from this node or a peer, that a member is unreachable.
     mutating func suspect(
         _ rumour: Rumour, cause: TransitionCause, at now: Instant, into effects: inout [Effect]
     ) {
@@ -79,15 +79,15 @@ extension Membership {
         adopt(rumour, at: place, cause: cause, now, into: &effects)
     }
 
-    /// Another one says the same of a member that is suspect.
+    /// Records another node's confirmation of an existing suspicion.
     private mutating func confirm(_ rumour: Rumour, at place: Int) {
         guard let suspicion = suspicions.firstIndex(where: { $0.member == rumour.member }) else { return }
         if suspicions[suspicion].confirm(by: rumour.source) { rumours.add(rumour) }
         members[place].confirmers = suspicions[suspicion].confirmers
     }
 
-    /// Asks suspects whose time to object is nearly over. In a small cluster, or one that loses datagrams,
-    /// they may not have heard of it.
+    /// Pings suspects whose suspicion is about to time out. In a small or lossy cluster they may not have
+    /// learned of it.
     mutating func callSuspects(at now: Instant, into effects: inout [Effect]) {
         for place in suspicions.indices where suspicions[place].nextCall <= now {
             suspicions[place].noteCall(at: now)
@@ -96,7 +96,7 @@ extension Membership {
         }
     }
 
-    /// Those whose time to object is over are dead.
+    /// Declares members dead whose suspicion has timed out.
     mutating func endSuspicions(at now: Instant, into effects: inout [Effect]) {
         for suspicion in suspicions where suspicion.deadline <= now {
             guard let place = place(of: suspicion.member) else { continue }
@@ -107,11 +107,11 @@ extension Membership {
         }
     }
 
-    /// Something was said of this node itself. If it is wrong, a greater incarnation says so.
+    /// Handles an update about this node itself, and refutes it with a higher incarnation if it is wrong.
     private mutating func object(to rumour: Rumour, at now: Instant, into effects: inout [Effect]) {
         guard rumour.overrides(isLeaving ? .left : .alive, incarnation) else { return }
         if isPlanted(.nobodyObjects) { return }
-        // The number of an earlier process may be the greater one if the clock was set back.
+        // An earlier process may have a higher number if the clock was set back.
         incarnation = Incarnation(
             process: rumour.incarnation.process, refutation: rumour.incarnation.refutation + 1)
         rumours.add(ownRumour)

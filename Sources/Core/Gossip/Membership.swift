@@ -1,46 +1,45 @@
-// Who is there: SWIM (Das, Gupta and Motivala 2002) with Lifeguard's extensions (Dadgar et al. 2018), as a
-// value that is told what was received and what time it is, and says what to send and what it changed its
-// mind about.
+// Failure detection with SWIM (Das, Gupta and Motivala 2002) and the Lifeguard extensions (Dadgar et al.
+// 2018), as a state machine without I/O. Its inputs are datagrams and the time; its outputs are datagrams and
+// state transitions.
 
 public import Primitives
 
-/// One node's opinion of who is there. It informs people and never decides a quorum.
+/// One node's view of which members are alive. It is informational, and never used to decide a quorum.
 ///
-/// Whoever owns it sends what it says as datagrams, which may be lost, and calls ``wake(at:into:)`` when
-/// ``deadline`` has come.
+/// The owner sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
 public struct Membership: Sendable {
-    /// What is to be done.
+    /// An action for the owner to perform.
     public enum Effect: Equatable, Sendable {
-        /// Send a datagram of at most ``MembershipOptions/longestPayload`` bytes.
+        /// Send a datagram of at most ``MembershipOptions/maxPayloadBytes`` bytes.
         case send(to: NodeID, payload: [UInt8])
-        /// The node changed its mind: for logs, metrics and streams. Nothing has to be done about it.
+        /// A member's state changed. Reported for logs, metrics and streams; no action is required.
         case transition(MemberTransition)
     }
 
-    /// A member as it is remembered.
+    /// The local state kept for a member.
     struct Member: Sendable {
         var id: NodeID
         var state = MemberState.alive
         var incarnation = Incarnation(process: 0)
         var since: Instant
-        /// Who found it unreachable, kept after the suspicion has ended in its death.
+        /// The nodes that found the member unreachable. Kept after it is declared dead.
         var confirmers: [NodeID] = []
         var heard: Instant?
         var heardThrough: Instant?
         var roundTrip: Instant.Span?
         var smoothed: Instant.Span?
-        /// Probes of this node's in a row that it has not answered directly; nil if none was tried.
+        /// The number of consecutive probes without a direct ack, or nil if it was never probed.
         var missed: Int?
-        /// When the first of them was sent.
+        /// When the first of those probes was sent.
         var missedSince: Instant?
-        /// Whether the last probe was answered through a helper at least.
+        /// Whether the last probe got an indirect ack.
         var reachedThrough = false
         var paused: (milliseconds: UInt64, told: Instant)?
         var health: UInt8 = 0
         var phi = PhiDetector()
     }
 
-    /// A probe that is under way.
+    /// A probe in flight.
     struct Probe: Sendable {
         var target: NodeID
         var sequence: UInt32
@@ -53,7 +52,7 @@ public struct Membership: Sendable {
         var isAnsweredThrough = false
     }
 
-    /// A probe made for another node.
+    /// A probe sent on behalf of another node.
     struct Help: Sendable {
         var sequence: UInt32
         var target, asker: NodeID
@@ -63,13 +62,13 @@ public struct Membership: Sendable {
         var hasNacked = false
     }
 
-    /// The node itself.
+    /// This node's ID.
     public let own: NodeID
-    /// Its incarnation as it tells others.
+    /// The incarnation that this node advertises.
     public internal(set) var incarnation: Incarnation
-    /// How it goes about it.
+    /// The settings.
     public let options: MembershipOptions
-    /// What happened so far.
+    /// The counters since startup.
     public internal(set) var counters = MembershipCounters()
     /// When ``wake(at:into:)`` must be called.
     public private(set) var deadline: Instant
@@ -81,7 +80,7 @@ public struct Membership: Sendable {
     var isLeaving = false
     var random: SeededGenerator
     var round: [NodeID] = []
-    /// Whom to look at again in the next period.
+    /// The member to probe again in the next period.
     var again: NodeID?
     var probe: Probe?
     var deadProbe: (sequence: UInt32, target: NodeID)?
@@ -91,12 +90,13 @@ public struct Membership: Sendable {
     var nextPeriod: Instant
     var lastPause: (length: Instant.Span, ended: Instant)?
 
-    /// Knows these peers and takes them for alive. The first probe begins at a random time within a period.
+    /// Creates a view in which all peers are alive. The first probe starts at a random time within one
+    /// period.
     ///
     /// - Parameters:
-    ///   - process: Greater for every process that this node runs, as its wall clock at the start is.
-    ///   - peers: The cluster's other nodes; at most ``MembershipOptions/mostMembers``, the rest is left out.
-    ///   - options: Period and probe timeout must be above zero.
+    ///   - process: Must increase with every restart of this node, e.g. the wall-clock time at startup.
+    ///   - peers: The cluster's other nodes. Any beyond ``MembershipOptions/maxMembers`` are ignored.
+    ///   - options: The period and probe timeout must be positive.
     public init(
         own: NodeID, process: UInt64, peers: [NodeID], options: MembershipOptions = MembershipOptions(),
         seed: UInt64, at now: Instant
@@ -116,8 +116,8 @@ public struct Membership: Sendable {
         rumours.add(ownRumour)
     }
 
-    /// Takes a datagram that `peer` sent. What is malformed, or from a node that is no member, is counted and
-    /// changes nothing.
+    /// Handles a datagram from `peer`. Malformed datagrams and those from non-members are counted and
+    /// ignored.
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -146,13 +146,13 @@ public struct Membership: Sendable {
         let told = incarnation
         for rumour in rumours { take(rumour, from: peer, at: now, into: &effects) }
         act(on: message, from: peer, at: now, into: &effects)
-        // Who takes this node for dead hears at once that it is not, if no answer is due to it anyway.
+        // Send a refutation immediately, unless the ack of a ping already carries it.
         if incarnation != told, !message.body.isPing { send(.tell, to: peer, at: now, into: &effects) }
         reckon()
     }
 
-    /// Does what is due. Calling it too early does nothing; if it is called late, the node has been paused or
-    /// is overloaded, and blames nobody for what it missed.
+    /// Runs the timers that are due. An early call does nothing. A late call means that this node was paused
+    /// or overloaded, so no peer is suspected for the missed time.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
         notice(now)
         endSuspicions(at: now, into: &effects)
@@ -162,8 +162,8 @@ public struct Membership: Sendable {
         reckon()
     }
 
-    /// Says good-bye: tells some members, who tell the others. The node goes on answering, and should be kept
-    /// for some periods so that the word gets around.
+    /// Announces to a few members that this node is leaving, and they gossip it further. The node still
+    /// answers probes, and should keep running for a few periods so that the update spreads.
     public mutating func leave(at now: Instant, into effects: inout [Effect]) {
         guard !isLeaving else { return }
         isLeaving = true
@@ -177,7 +177,7 @@ public struct Membership: Sendable {
         }
     }
 
-    /// Adds a member; false if it is one already, or if there are too many.
+    /// Adds a member. Returns false if it is already a member or there are too many.
     public mutating func add(_ peer: NodeID, at now: Instant) -> Bool {
         guard peer != own, place(of: peer) == nil, members.count < MembershipOptions.mostMembers else {
             return false
@@ -188,7 +188,7 @@ public struct Membership: Sendable {
         return true
     }
 
-    /// Forgets a member; false if it is none.
+    /// Removes a member. Returns false if it is not a member.
     public mutating func remove(_ peer: NodeID) -> Bool {
         guard let place = place(of: peer) else { return false }
         members.remove(at: place)
@@ -201,17 +201,17 @@ public struct Membership: Sendable {
         return true
     }
 
-    /// The members that are taken to be there: alive or suspect.
+    /// The members that are alive or suspect.
     public var living: [NodeID] { members.filter { $0.state <= .suspect }.map(\.id) }
 
-    // MARK: Parts
+    // MARK: Helpers
 
-    /// What the node says of itself.
+    /// The update that describes this node's own state.
     var ownRumour: Rumour {
         Rumour(member: own, state: isLeaving ? .left : .alive, incarnation: incarnation, source: own)
     }
 
-    /// Where a member is, by binary search.
+    /// Finds a member's index by binary search.
     func place(of id: NodeID) -> Int? {
         var (low, high) = (0, members.count)
         while low < high {
@@ -221,14 +221,14 @@ public struct Membership: Sendable {
         return low < members.count && members[low].id == id ? low : nil
     }
 
-    /// This many times log2 of the number of nodes, and at least so many.
+    /// Returns `factor` times log2 of the cluster size, and at least `factor`.
     func scaled(_ factor: Int) -> Int {
         let scale = binaryLogarithm(Double(max(2, members.count + 1)))
         return max(factor, Int((Double(factor) * scale).rounded(.up)))
     }
 
-    /// If the node comes late, it stood still: its timers begin anew, so that nobody is blamed for not having
-    /// been heard by a node that did not listen.
+    /// Detects that this node was paused and restarts its timers, so that no peer is suspected for messages
+    /// that this node could not receive.
     private mutating func notice(_ now: Instant) {
         let late = now - deadline
         guard deadline < now, late > options.pauseAfter else { return }
@@ -250,7 +250,7 @@ public struct Membership: Sendable {
         deadline = earliest
     }
 
-    /// Notes what a message tells of its sender by arriving.
+    /// Records the arrival of a message, and the sender's health data from its header.
     private mutating func hear(_ message: MembershipMessage, from place: Int, at now: Instant) {
         members[place].heard = now
         members[place].health = message.health
@@ -258,8 +258,8 @@ public struct Membership: Sendable {
         members[place].phi.hear(at: now)
     }
 
-    /// Sends a message with as many rumours as fit. A member that is taken for anything but alive is told so
-    /// first, that it may object (Lifeguard's buddy system).
+    /// Sends a message with as many piggybacked updates as fit. If the recipient is not considered alive,
+    /// that update goes first so that it can refute it (Lifeguard's buddy system).
     mutating func send(
         _ body: MembershipMessage.Body, to peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -285,7 +285,7 @@ public struct Membership: Sendable {
         effects.append(.send(to: peer, payload: writer.take()))
     }
 
-    /// Up to `count` members that are alive or suspect, at random.
+    /// Returns up to `count` random members that are alive or suspect.
     mutating func choose(_ count: Int, except excluded: NodeID) -> [NodeID] {
         var candidates = living.filter { $0 != excluded }
         var chosen: [NodeID] = []

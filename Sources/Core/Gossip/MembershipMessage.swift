@@ -1,31 +1,31 @@
-// Membership messages by byte. The layout is in this target's documentation.
+// The binary encoding of membership messages. The layout is described in this target's documentation.
 
 internal import Primitives
 
-/// What one node tells another, before rumours are added.
+/// A SWIM message, without its piggybacked updates.
 struct MembershipMessage: Equatable, Sendable {
     enum Body: Equatable, Sendable {
-        /// Are you there?
+        /// A direct probe.
         case ping(UInt32)
-        /// Ask that one whether it is there, on my behalf.
+        /// Asks the receiver to probe the given node on the sender's behalf.
         case pingRequest(UInt32, NodeID)
-        /// This node is there: the one that answers, or the one that it was asked to probe.
+        /// The given node is alive. It is either the sender or the target of an indirect probe.
         case ack(UInt32, NodeID)
-        /// This node is here, but has no answer yet from the one that it was asked to probe.
+        /// The sender is alive, but has no ack yet from the target of the indirect probe.
         case nack(UInt32, NodeID)
-        /// Rumours only; not answered.
+        /// Carries only updates, and gets no reply.
         case tell
 
         var isPing: Bool { if case .ping = self { true } else { false } }
     }
 
     var body: Body
-    /// What the sender says of itself.
+    /// The sender's incarnation.
     var incarnation: Incarnation
     var isLeaving: Bool
     /// The sender's local health score.
     var health: UInt8
-    /// How long its last pause was, in milliseconds; zero for none of late.
+    /// The length of the sender's last pause in milliseconds, or zero if there was none recently.
     var paused: UInt64
 
     func encode(into writer: inout ByteWriter) {
@@ -72,7 +72,7 @@ struct MembershipMessage: Equatable, Sendable {
 }
 
 extension Incarnation {
-    /// Refuses the last refutation there is: its owner could not answer it with a greater one.
+    /// Rejects the maximum refutation count, because the member could not refute it with a higher one.
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let process = try reader.varint()
         guard let refutation = UInt32(exactly: try reader.varint()), refutation < .max else {

@@ -1,42 +1,42 @@
 public import Primitives
 
-/// How a ``Membership`` goes about it. The defaults and their reasons are in this target's documentation.
+/// The settings of ``Membership``. This target's documentation explains the defaults.
 public struct MembershipOptions: Sendable, Equatable {
-    /// One probe begins in each period (SWIM's T').
+    /// The protocol period. One probe starts in each (SWIM's T').
     public var period = Instant.Span.seconds(1)
-    /// After so long without an answer, others are asked to try.
+    /// How long to wait for a direct ack before probing indirectly.
     public var probeTimeout = Instant.Span.milliseconds(500)
-    /// How many others are asked (SWIM's k).
+    /// The number of helpers for an indirect probe (SWIM's k).
     public var helpers = 3
-    /// The shortest time to object is this many periods times log2 of the members' number (SWIM, section 4.2;
-    /// Lifeguard's alpha).
+    /// The minimum suspicion timeout, in periods, before scaling by log2 of the cluster size (SWIM, section
+    /// 4.2; Lifeguard's alpha).
     public var suspicionPeriods = 1.0
-    /// The longest time to object is so many times the shortest (Lifeguard's beta).
+    /// The ratio of the maximum to the minimum suspicion timeout (Lifeguard's beta).
     public var suspicionStretch = 3.0
-    /// So many confirmations bring the longest time down to the shortest (Lifeguard's K).
+    /// The number of confirmations that reduce the suspicion timeout to its minimum (Lifeguard's K).
     public var confirmations = 2
-    /// So often a suspect is asked in the last probe timeout before the verdict.
+    /// The number of pings sent to a suspect during the last probe timeout before it is declared dead.
     public var lastCalls = 4
-    /// A rumour is sent on this many times log2 of the members' number (SWIM's lambda).
+    /// How often an update is retransmitted, before scaling by log2 of the cluster size (SWIM's lambda).
     public var transmissions = 3
-    /// In every so many periods a member that is taken for dead is probed as well.
+    /// The number of periods between probes of a dead member.
     public var deadProbeEvery = 4
-    /// The greatest local health score (Lifeguard's S): timeouts grow by up to 1 + this.
+    /// The maximum local health score (Lifeguard's S). Timeouts grow by a factor of up to 1 plus this value.
     public var worstHealth = 8
-    /// A wake-up that comes later than this was a pause.
+    /// A wake-up that is later than this counts as a pause.
     public var pauseAfter = Instant.Span.milliseconds(250)
-    /// For so long a node tells others of its last pause.
+    /// How long a node keeps reporting its last pause to its peers.
     public var pauseTold = Instant.Span.seconds(60)
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 
-    /// The most members that there can be, the node itself not counted.
+    /// The maximum number of members, excluding this node.
     public static let mostMembers = 1_024
-    /// The greatest payload in bytes.
+    /// The maximum payload size, in bytes.
     public static let longestPayload = 1_200
-    /// Probes for others that a node has under way at most.
+    /// The maximum number of indirect probes in flight on behalf of other nodes.
     public static let mostHelped = 64
-    /// Confirmations of a suspicion that are remembered at most, for people to see.
+    /// The maximum number of confirming nodes that are remembered per suspicion, for display.
     public static let mostConfirmers = 16
 }

@@ -1,118 +1,121 @@
 public import Primitives
 
-/// What happened since the node started.
+/// Failure detector counters since the node started.
 public struct MembershipCounters: Equatable, Sendable {
-    /// Members probed, and members that are taken for dead.
+    /// Probes sent to live members, and to dead members.
     public var probes: UInt64 = 0, deadProbes: UInt64 = 0
-    /// Direct answers in time; probes that were answered through helpers; and probes that were not answered.
+    /// Probes that were acked directly, acked through a helper, and not acked at all.
     public var acks: UInt64 = 0, indirectAcks: UInt64 = 0, failedProbes: UInt64 = 0
-    /// Requests to helpers, and their word that they had no answer either.
+    /// Ping requests sent to helpers, and nacks received from them.
     public var indirectProbes: UInt64 = 0, nacks: UInt64 = 0
-    /// Answers to no present question.
+    /// Acks that matched no outstanding probe.
     public var lateAcks: UInt64 = 0
-    /// Others' probes that were answered; probes made for others; and such requests beyond the limit.
+    /// Pings answered, indirect probes performed for peers, and ping requests rejected because of the limit.
     public var pings: UInt64 = 0, helps: UInt64 = 0, helpsRefused: UInt64 = 0
-    /// Questions to suspects shortly before the verdict.
+    /// Pings sent to suspects shortly before their suspicion timed out.
     public var lastCalls: UInt64 = 0
     /// Members that became suspect, and suspicions that the member refuted.
     public var suspicions: UInt64 = 0, suspicionsRefuted: UInt64 = 0
-    /// Members that were taken for dead, and those whose same process then was heard of again.
+    /// Members declared dead, and those whose same process later turned out to be alive.
     public var deaths: UInt64 = 0, deathsRefuted: UInt64 = 0
-    /// How often this node objected to being suspect or dead.
+    /// The number of times that this node refuted being suspect or dead.
     public var objections: UInt64 = 0
-    /// How often it woke up late.
+    /// The number of pauses that this node detected in itself.
     public var pauses: UInt64 = 0
-    /// Datagrams sent, and bytes of payload.
+    /// Datagrams sent, and payload bytes sent and received.
     public var sent: UInt64 = 0, bytesSent: UInt64 = 0, bytesReceived: UInt64 = 0
-    /// Datagrams that made no sense, those of nodes that are no members, and rumours about such.
+    /// Malformed datagrams, datagrams from non-members, and updates about non-members.
     public var malformed: UInt64 = 0, unknownSenders: UInt64 = 0, unknownMembers: UInt64 = 0
 }
 
-/// By which way a member can be reached, as far as the last probes tell.
+/// How a member can be reached, according to the latest probes.
 public enum Reach: String, Sendable {
-    /// It has not been probed yet.
+    /// The member has not been probed yet.
     case unknown
-    /// It answers.
+    /// The member acks direct probes.
     case direct
-    /// It answers others and not this node: a broken way, not a crash.
+    /// The member acks only indirect probes, which indicates a broken link rather than a crash.
     case indirect
-    /// It answers nobody who was asked.
+    /// The member acks neither direct nor indirect probes.
     case none
 }
 
-/// What this node makes of a member, in a word.
+/// A summary of a member's condition, as seen by this node.
 public enum Diagnosis: String, Sendable {
-    /// It answers.
+    /// The member responds.
     case healthy
-    /// It answers, and says that it stood still not long ago.
+    /// The member responds, and reports a recent pause.
     case paused
-    /// This node hears it, but gets no answers: its own datagrams do not arrive there.
+    /// This node receives the member's messages but no acks, so its own datagrams are not arriving.
     case onewayTo = "oneway_to"
-    /// Others reach it, and this node hears nothing from it: the way back is broken, or both ways.
+    /// Other nodes reach the member, but this node receives nothing from it. The inbound direction, or both,
+    /// are blocked.
     case onewayFrom = "oneway_from"
-    /// Nobody reaches it: crashed, standing still, or cut off.
+    /// No node reaches the member. It has crashed, is paused, or is partitioned.
     case silent
-    /// It left.
+    /// The member has left.
     case left
     /// Nothing is known yet.
     case unknown
 }
 
-/// One node's opinion of one member.
+/// One node's view of one member.
 public struct MemberView: Sendable {
-    /// Whom it is about.
+    /// The member's ID.
     public var id: NodeID
-    /// What is believed.
+    /// The member's state.
     public var state: MemberState
-    /// At which incarnation; its process is zero if nothing was ever heard of it.
+    /// The member's incarnation. Its process number is zero if the member was never heard from.
     public var incarnation: Incarnation
-    /// Since when it is in this state.
+    /// When the member entered this state.
     public var since: Instant
-    /// Who found it unreachable, if it is suspect or dead; at most ``MembershipOptions/mostConfirmers``.
+    /// The nodes that found the member unreachable, if it is suspect or dead. At most
+    /// ``MembershipOptions/maxConfirmers``.
     public var suspectedBy: [NodeID]
-    /// When something was heard from it directly, and when a helper last got an answer for this node.
+    /// When the last direct message arrived, and when the last indirect ack arrived.
     public var heard: Instant?, heardThrough: Instant?
-    /// The round trip of the last answered probe, and a moving average with weight 1/8.
+    /// The round-trip time of the last acked probe, and its moving average with weight 1/8.
     public var roundTrip: Instant.Span?, smoothedRoundTrip: Instant.Span?
-    /// The phi accrual detector's level; nil if too little was heard.
+    /// The suspicion level of the phi accrual detector, or nil if there are too few samples.
     public var phi: Double?
-    /// That level in a word.
+    /// The classification of ``phi``.
     public var verdict: PhiDetector.Verdict
-    /// How it can be reached.
+    /// How the member can be reached.
     public var reach: Reach
-    /// Probes in a row that it did not answer directly.
+    /// The number of consecutive probes without a direct ack.
     public var missed: Int
-    /// How long its last pause was, as it said itself within the last minute or so; nil for none.
+    /// The length of the member's last pause, if it reported one within about the last minute.
     public var paused: Instant.Span?
-    /// Its own local health score: 0 is healthy.
+    /// The member's local health score, where 0 is healthy.
     public var health: Int
-    /// All this in a word.
+    /// A summary of the member's condition.
     public var diagnosis: Diagnosis
 }
 
-/// One node's opinion of everybody, for people.
+/// One node's view of all members, for display.
 public struct MembershipView: Sendable {
-    /// Whose opinion.
+    /// The node whose view this is.
     public var own: NodeID
-    /// Its incarnation.
+    /// That node's incarnation.
     public var incarnation: Incarnation
-    /// Its local health score (Lifeguard): 0 is healthy, and timeouts grow by a factor of 1 + this.
+    /// That node's local health score (Lifeguard), where 0 is healthy. Timeouts grow by a factor of 1 plus
+    /// the score.
     public var health: Int
-    /// Its last pause, and when that ended.
+    /// That node's last pause, and when it ended.
     public var lastPause: (length: Instant.Span, ended: Instant)?
-    /// The others, by number.
+    /// The other members, ordered by ID.
     public var members: [MemberView]
 }
 
 extension Membership {
-    /// What this node thinks of everybody, its own local health included.
+    /// Returns this node's view of all members and its own local health.
     public func view(at now: Instant) -> MembershipView {
         MembershipView(
             own: own, incarnation: incarnation, health: health.score, lastPause: lastPause,
             members: members.map { view(of: $0, at: now) })
     }
 
-    /// What is believed of a member; nil if it is none.
+    /// Returns a member's state, or nil if the node is not a member.
     public func state(of member: NodeID) -> MemberState? { place(of: member).map { members[$0].state } }
 
     private func view(of member: Member, at now: Instant) -> MemberView {
@@ -139,7 +142,8 @@ extension Membership {
         of member: Member, _ reach: Reach, _ paused: Instant.Span?, at now: Instant
     ) -> Diagnosis {
         if member.state == .left { return .left }
-        // It probes this node once in as many periods as there are members, or twice that.
+        // The member probes this node once every `members.count` periods on average, and at worst half as
+        // often.
         let roundsWithout = options.period * (2 * members.count + 2)
         let hears = member.heard.map { now - $0 < roundsWithout } ?? false
         switch reach {
@@ -149,7 +153,7 @@ extension Membership {
         case .indirect:
             if member.missed == 1 { return .healthy }
             guard hears else { return .onewayFrom }
-            // What came before answers failed to come says nothing about the way back.
+            // Only a message received after the first missed ack shows that the inbound direction works.
             return member.heard ?? .zero > member.missedSince ?? .zero ? .onewayTo : .healthy
         case .none: return .silent
         }

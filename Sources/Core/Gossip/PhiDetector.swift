@@ -1,15 +1,14 @@
 public import Primitives
 
-/// How unlikely a silence is, judged by a peer's own habits: the phi accrual failure detector (Hayashibara,
-/// Defago, Yared and Katayama 2004). A view for people; nothing is decided by it.
+/// The phi accrual failure detector (Hayashibara, Defago, Yared and Katayama 2004), which rates a silence
+/// against the peer's past message intervals. It is informational, and no decision depends on it.
 ///
-/// Phi is -log10 of the probability that a message comes even later than this, if the times between messages
-/// are normally distributed as the last ones were. At 1 one in ten silences is as long, at 3 one in a
-/// thousand.
+/// Phi is -log10 of the probability that a message arrives even later than now, assuming that intervals are
+/// normally distributed like the recent ones. At 1, one silence in ten is this long; at 3, one in a thousand.
 public struct PhiDetector: Sendable {
-    /// What a level of phi means.
+    /// A classification of phi.
     public enum Verdict: String, Sendable {
-        /// Too few messages were heard to tell.
+        /// There are too few samples.
         case unknown
         /// Below ``PhiDetector/doubtful``.
         case expected
@@ -19,25 +18,26 @@ public struct PhiDetector: Sendable {
         case hopeless
     }
 
-    /// Silences as long as this come once in a thousand.
+    /// The level that one silence in a thousand reaches.
     public static let doubtful = 3.0
-    /// Silences as long as this come once in a hundred million.
+    /// The level that one silence in a hundred million reaches.
     public static let hopeless = 8.0
-    /// Times between messages that are kept.
+    /// The number of intervals that are kept.
     static let window = 64
-    /// Fewer times than this tell nothing.
+    /// The minimum number of intervals needed for an estimate.
     static let fewest = 4
-    /// The smallest standard deviation in seconds: a perfectly regular peer may still be a little late once.
+    /// The minimum standard deviation in seconds, so that a perfectly regular peer may still be slightly
+    /// late.
     static let least = 0.1
 
     private var last: Instant?
     private var gaps: [Double] = []
     private var place = 0
 
-    /// Has heard nothing.
+    /// Creates a detector without samples.
     public init() {}
 
-    /// Something was heard.
+    /// Records the arrival of a message.
     public mutating func hear(at now: Instant) {
         defer { last = max(now, last ?? now) }
         guard let last, last < now else { return }
@@ -50,12 +50,12 @@ public struct PhiDetector: Sendable {
         }
     }
 
-    /// The level of suspicion now, from 0 up; nil as long as too little was heard.
+    /// Returns the current suspicion level, which is at least 0, or nil if there are too few samples.
     public func phi(at now: Instant) -> Double? {
         guard let last, gaps.count >= Self.fewest else { return nil }
         let mean = gaps.reduce(0, +) / Double(gaps.count)
         let variance = gaps.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / Double(gaps.count)
-        // A fifth of the mean at least: a short run of equal gaps promises no more.
+        // Use at least a fifth of the mean, because a short run of equal intervals understates the variance.
         let deviation = max(Self.least, mean / 5, variance.squareRoot())
         let y = (Double((now - last).nanoseconds) / 1e9 - mean) / deviation
         // The normal distribution's tail by the logistic approximation, as in Akka's detector: 1 / (1 + e^x).
@@ -66,7 +66,7 @@ public struct PhiDetector: Sendable {
         return logarithm / 2.302585092994046
     }
 
-    /// The level of suspicion in a word.
+    /// Classifies the current suspicion level.
     public func verdict(at now: Instant) -> Verdict {
         guard let phi = phi(at: now) else { return .unknown }
         return phi >= Self.hopeless ? .hopeless : phi >= Self.doubtful ? .doubtful : .expected

@@ -1,12 +1,12 @@
 internal import Primitives
 
-/// The rumours that still have to be passed on: for each member the newest, the least often sent first
-/// (SWIM, section 4.1; memberlist's TransmitLimitedQueue).
+/// The updates waiting to be gossiped: the newest one per member, with the least transmitted first (SWIM,
+/// section 4.1; memberlist's TransmitLimitedQueue).
 struct Rumours: Sendable {
     private struct Entry: Sendable {
         var rumour: Rumour
         var sent: Int
-        /// Newer rumours first among those that were sent as often.
+        /// Breaks ties between equally transmitted updates in favour of the newer one.
         var number: UInt64
     }
 
@@ -15,7 +15,7 @@ struct Rumours: Sendable {
 
     var count: Int { entries.count }
 
-    /// Replaces what was still to be said of the member.
+    /// Queues an update, replacing any queued update about the same member.
     mutating func add(_ rumour: Rumour) {
         remove(about: rumour.member)
         number += 1
@@ -24,8 +24,8 @@ struct Rumours: Sendable {
 
     mutating func remove(about member: NodeID) { entries.removeAll { $0.rumour.member == member } }
 
-    /// Appends as many rumours as there is room for, first of all `urgent`, which does not count as sent.
-    /// Those that were sent `limit` times are forgotten.
+    /// Appends as many updates as fit. `urgent` goes first and is not counted as a transmission. Updates that
+    /// have been sent `limit` times are dropped.
     mutating func encode(into writer: inout ByteWriter, room: Int, limit: Int, urgent: Rumour?) {
         entries.sort { ($0.sent, $1.number) < ($1.sent, $0.number) }
         let start = writer.count

@@ -1,6 +1,6 @@
 internal import Primitives
 
-/// The events of one process.
+/// Identifies the sequence of events published by one process.
 struct EventStream: Hashable, Comparable, Sendable {
     var origin: NodeID
     var process: UInt64
@@ -13,17 +13,17 @@ struct EventStream: Hashable, Comparable, Sendable {
     }
 }
 
-/// Which events of one process were seen: ranges of their counters, in order and apart from each other.
+/// The sequence numbers seen from one process, as sorted, non-adjacent ranges.
 struct SeenCounters: Equatable, Sendable {
-    /// So many ranges are kept apart; beyond that, the lowest gap is given up.
+    /// The maximum number of ranges. Beyond it, the lowest gap is treated as seen.
     static let most = 64
 
     private(set) var ranges: [ClosedRange<UInt64>] = []
 
     func contains(_ counter: UInt64) -> Bool { ranges.contains { $0.contains(counter) } }
 
-    /// Adds a counter that is not there yet. Returns how many others are counted as seen because their gap
-    /// had to be given up.
+    /// Adds a counter that is not yet in the set. Returns the number of other counters that are now treated
+    /// as seen because their gap was closed.
     mutating func insert(_ counter: UInt64) -> UInt64 {
         let place = ranges.firstIndex { $0.lowerBound > counter } ?? ranges.count
         ranges.insert(counter...counter, at: place)
@@ -42,7 +42,8 @@ struct SeenCounters: Equatable, Sendable {
         ranges[place...(place + 1)] = [ranges[place].lowerBound...ranges[place + 1].upperBound]
     }
 
-    /// How many ranges, then for each how far it is from the last one and how much longer than one it is.
+    /// Writes the number of ranges, then each range's distance from the previous one and its length minus
+    /// one.
     func encode(into writer: inout ByteWriter) {
         writer.varint(UInt64(ranges.count))
         var end: UInt64 = 0
@@ -62,7 +63,7 @@ struct SeenCounters: Equatable, Sendable {
         for place in 0..<count {
             let (lower, over) = end.addingReportingOverflow(try reader.varint())
             let (upper, beyond) = lower.addingReportingOverflow(try reader.varint())
-            // Ranges that touch would be one.
+            // Adjacent ranges are invalid, because they would have been merged.
             guard !over, !beyond, upper < .max, lower > 0, place == 0 || lower > end + 1 else {
                 throw .malformed
             }

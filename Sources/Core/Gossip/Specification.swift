@@ -1,27 +1,27 @@
-// Membership as local states, steps and messages.
+// The states, transitions and messages of the failure detector.
 
 public import Primitives
 
 extension MemberState: SpecifiedState {
-    /// What it is called in answers.
+    /// The name shown in API responses.
     public var name: String { "\(self)" }
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .alive: "nothing speaks against it"
-        case .suspect: "a probe of it failed: it is taken for dead unless it objects in time"
-        case .dead: "it did not object in time"
-        case .left: "it said that it goes away"
+        case .alive: "there is no evidence of a failure"
+        case .suspect: "a probe failed; the member is declared dead unless it refutes the suspicion in time"
+        case .dead: "the member did not refute the suspicion in time"
+        case .left: "the member announced that it is leaving"
         }
     }
 
-    /// Members are taken to be there until a probe fails.
+    /// Members are considered alive until a probe fails.
     public static var initial: MemberState { .alive }
 }
 
 extension TransitionCause {
-    /// Why a node changes its mind, whoever brings it about.
+    /// The kind of a transition cause, without the nodes involved.
     public enum Kind: String, SpecifiedCause {
         case probeFailed = "probe_failed"
         case rumour
@@ -32,21 +32,24 @@ extension TransitionCause {
         case objected
         case told
 
-        /// What has to be so.
+        /// The condition under which the transition happens.
         public var condition: String {
             switch self {
-            case .probeFailed: "neither the member nor the helpers that were asked answered in time"
-            case .rumour: "another one said so, of the same incarnation and a later state, or of a later one"
-            case .refuted: "the member objected with a greater incarnation to what was said of its process"
-            case .ownWord: "the member itself said that it goes away"
-            case .suspicionExpired: "the time to object was over, shorter the more others agree"
-            case .restarted: "a new process of the member was heard of"
-            case .objected: "this node itself was said to be so, and objects with a greater incarnation"
-            case .told: "this node was told to stop, and says good-bye"
+            case .probeFailed: "neither a direct nor an indirect probe was acknowledged in time"
+            case .rumour: "a peer gossiped a later state of the same incarnation, or a later incarnation"
+            case .refuted: "the member refuted an update about its process with a higher incarnation"
+            case .ownWord: "the member itself announced that it is leaving"
+            case .suspicionExpired:
+                "the suspicion timed out; confirmations from other nodes shorten the timeout"
+            case .restarted: "a new process of the member was reported"
+            case .objected:
+                "this node was reported to be in that state, and refutes it with a higher incarnation"
+            case .told: "this node is shutting down, and announces that it is leaving"
             }
         }
 
-        /// From which states to which it leads; from a state to the same if the member's process is another.
+        /// The state transitions that this cause triggers. A state leads to itself if the member's process
+        /// has changed.
         public var steps: [SpecifiedStep<MemberState>] {
             switch self {
             case .probeFailed: [.init(.alive, .suspect)]
@@ -63,7 +66,7 @@ extension TransitionCause {
         }
     }
 
-    /// The cause, whoever brought it about.
+    /// The kind of this cause.
     public var kind: Kind {
         switch self {
         case .probeFailed: .probeFailed
@@ -78,7 +81,7 @@ extension TransitionCause {
     }
 }
 
-/// The messages of membership; the raw values stand in datagrams.
+/// The failure detector's messages. The raw values appear in datagrams.
 public enum MembershipMessageKind: UInt8, SpecifiedMessage {
     case ping = 1
     case pingRequest = 2
@@ -86,23 +89,23 @@ public enum MembershipMessageKind: UInt8, SpecifiedMessage {
     case nack = 4
     case tell = 5
 
-    /// What it is called in answers.
+    /// The name shown in API responses.
     public var name: String { self == .pingRequest ? "ping_request" : "\(self)" }
 
-    /// What it says; rumours go along with each.
+    /// A description of the message. Every message also carries gossip updates.
     public var meaning: String {
         switch self {
-        case .ping: "are you there?"
-        case .pingRequest: "ask that one whether it is there, on my behalf"
-        case .ack: "it is there: this node, or the one that it was asked to probe"
-        case .nack: "this node is here, but has no answer from the one that it was asked to probe"
-        case .tell: "rumours only; not answered"
+        case .ping: "probes whether the receiver is alive"
+        case .pingRequest: "asks the receiver to probe another node on the sender's behalf"
+        case .ack: "confirms that the sender, or the node that it was asked to probe, is alive"
+        case .nack: "the sender is alive, but has no response from the node that it was asked to probe"
+        case .tell: "carries only gossip updates, and gets no reply"
         }
     }
 }
 
 extension AlgorithmSpecification {
-    /// Who is there.
+    /// The specification of the failure detector.
     public static let membership = AlgorithmSpecification(
         "membership", title: "SWIM with suspicion, and Lifeguard's local health", purpose: .dissemination,
         subject: "each member, as this node sees it",

@@ -1,18 +1,18 @@
 internal import Primitives
 
-/// How long a suspected member has to object: less, the more others have found it unreachable themselves
-/// (Lifeguard, section IV-B, "Dogpile").
+/// The time that a suspect has to refute a suspicion. It shrinks as other nodes independently confirm the
+/// suspicion (Lifeguard, section IV-B, "Dogpile").
 struct Suspicion: Sendable {
     var member: NodeID
-    /// Who found it unreachable, the first one first.
+    /// The nodes that found the member unreachable, in the order of their reports.
     private(set) var confirmers: [NodeID]
     private var start: Instant
     private let shortest, longest: Instant.Span
-    /// How often this node still asks the member itself before it gives its verdict.
+    /// The number of pings still to be sent to the member before it is declared dead.
     private var calls: Int
-    /// The time between two of these questions.
+    /// The interval between those pings.
     private let callPeriod: Instant.Span
-    /// Confirmations beyond the first statement that bring the time down to the shortest.
+    /// The number of confirmations, after the first report, that reduce the timeout to its minimum.
     private let needed: Int
 
     init(of member: NodeID, by first: NodeID, members: Int, options: MembershipOptions, at now: Instant) {
@@ -22,33 +22,33 @@ struct Suspicion: Sendable {
         calls = options.lastCalls
         callPeriod = Instant.Span(
             nanoseconds: options.probeTimeout.nanoseconds / Int64(max(1, options.lastCalls)))
-        // In a small cluster there is nobody who could confirm (memberlist does the same).
+        // A small cluster has too few nodes to confirm a suspicion (memberlist does the same).
         needed = members - 2 < options.confirmations ? 0 : options.confirmations
         let scale = max(1, binaryLogarithm(Double(max(2, members))))
         shortest = options.period * (options.suspicionPeriods * scale)
         longest = shortest * max(1, options.suspicionStretch)
     }
 
-    /// How many of the confirmations that shorten the time have come.
+    /// The number of confirmations that count towards shortening the timeout.
     private var counted: Int { min(confirmers.count - 1, needed) }
 
-    /// When the time to object is over.
+    /// When the suspicion times out.
     var deadline: Instant {
         guard needed > 0 else { return start + shortest }
         let share = naturalLogarithm(Double(counted + 1)) / naturalLogarithm(Double(needed + 1))
         return start + longest - (longest - shortest) * share
     }
 
-    /// When the member is to be asked next.
+    /// When the next ping is due.
     var nextCall: Instant { calls == 0 ? .never : deadline - callPeriod * Double(calls) }
 
-    /// Notes that the member is asked; what was to be asked by now is not made up for.
+    /// Records a ping. Other overdue pings are skipped.
     mutating func noteCall(at now: Instant) {
         repeat { calls -= 1 } while nextCall <= now
     }
 
-    /// Notes who else says so. True if that one is new and shortens the time, so that others should hear it
-    /// too.
+    /// Records a confirmation. Returns true if it is new and shortens the timeout, in which case it should be
+    /// gossiped.
     mutating func confirm(by node: NodeID) -> Bool {
         guard !confirmers.contains(node), confirmers.count < MembershipOptions.mostConfirmers else {
             return false
@@ -57,7 +57,7 @@ struct Suspicion: Sendable {
         return confirmers.count - 1 <= needed
     }
 
-    /// This node stood still for so long, and can't blame others for it.
+    /// Extends the timeout by the length of this node's own pause.
     mutating func postpone(by span: Instant.Span) { start = start + span }
 }
 

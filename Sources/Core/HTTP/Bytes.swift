@@ -1,6 +1,6 @@
-// Small tools over bytes that the parser and the writer share.
+// Byte helpers shared by the parser and the writer.
 
-/// ASCII letters in lower case, all other bytes as they are.
+/// Lowercases an ASCII letter and leaves other bytes unchanged.
 func lowerCase(_ byte: UInt8) -> UInt8 { byte &- 65 < 26 ? byte | 32 : byte }
 
 /// The value of a hexadecimal digit.

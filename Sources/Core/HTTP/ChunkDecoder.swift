@@ -1,5 +1,5 @@
-/// Takes the chunked transfer coding off a body (RFC 9112, section 7.1). Extensions are checked and ignored,
-/// trailers are checked and dropped.
+/// Decodes the chunked transfer coding (RFC 9112, section 7.1). Extensions and trailers are validated and
+/// discarded.
 struct ChunkDecoder: Sendable {
     private enum State: Sendable {
         case size
@@ -12,8 +12,8 @@ struct ChunkDecoder: Sendable {
     private var extensionBytes = 0
     private var trailerBytes = 0
 
-    /// Takes in what is there from `place` on, moves `place` behind what is done with, and appends the data
-    /// to `body`, which may grow to `limit`. True: the body is complete.
+    /// Decodes the input from `offset`, advances `offset` past the consumed bytes, and appends the data to
+    /// `body`, up to `limit` bytes in total. Returns true when the body is complete.
     mutating func advance(
         _ input: [UInt8], from place: inout Int, into body: inout [UInt8], limit: Int, _ limits: Limits
     ) throws(ProtocolError) -> Bool {
@@ -22,7 +22,7 @@ struct ChunkDecoder: Sendable {
             case .size:
                 guard
                     let line = try ChunkDecoder.line(
-                        input, at: place, limit: limits.chunkLine, .bad("a chunk's first line is too long"))
+                        input, at: place, limit: limits.chunkLine, .bad("a chunk size line is too long"))
                 else { return false }
                 let size = try self.size(input.span, line, limits)
                 place = line.upperBound + 2
@@ -54,7 +54,7 @@ struct ChunkDecoder: Sendable {
         return false
     }
 
-    private static let badEnd = ProtocolError.bad("a chunk does not end where its size says")
+    private static let badEnd = ProtocolError.bad("a chunk's length does not match its declared size")
 
     /// The content of the line at `start`, if it is complete.
     private static func line(

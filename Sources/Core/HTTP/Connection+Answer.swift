@@ -1,25 +1,25 @@
-// Answers become bytes here: status line, fields, framing of the body (RFC 9112, section 6).
+// Response serialization: status line, header fields and body framing (RFC 9112, section 6).
 
 import Primitives
 
 extension Connection {
-    /// How the body of a streamed answer is delimited.
+    /// How the body of a streamed response is delimited.
     enum StreamFraming: Sendable, Equatable {
-        /// There is no body (HEAD, 204, 304): pieces are dropped.
+        /// There is no body (HEAD, 204, 304), so written data is dropped.
         case none
         case length(left: Int)
         case chunked
-        /// HTTP/1.0: the connection's end is the body's end.
+        /// HTTP/1.0: the body ends when the connection closes.
         case untilClose
     }
 
-    /// Answers the request under way. Does nothing if the connection was given up meanwhile; stops the
-    /// process if there is no request under way.
+    /// Sends the response to the current request. Does nothing if the connection has ended. Traps if no
+    /// request is awaiting a response.
     public mutating func respond(_ response: Response, at moment: Moment) {
         guard phase != .ended else { return }
-        precondition(phase == .answering, "there is no request to answer")
+        precondition(phase == .answering, "no request is awaiting a response")
         willOutput(at: moment)
-        // After 421 the client had better look for the right server anew than go on with this one.
+        // After a 421, the client should find the right server instead of reusing this connection.
         var isMisdirected = response.status == 421
         if isPlanted(.keepsMisdirected) { isMisdirected = false }
         let closes = response.closes || isMisdirected || willClose
@@ -37,16 +37,16 @@ extension Connection {
         answered(closes: closes, at: moment)
     }
 
-    /// Begins an answer whose body comes in pieces: with `length` under `Content-Length`, otherwise chunked,
-    /// or ended by closing for HTTP/1.0. `head.body` is its first piece. Does nothing if the connection was
-    /// given up meanwhile; stops the process if there is no request under way.
+    /// Starts a streamed response. It uses `Content-Length` if `length` is given, and otherwise chunked
+    /// coding, or for HTTP/1.0 ends by closing. `head.body` is the first part of the body. Does nothing if
+    /// the connection has ended. Traps if no request is awaiting a response.
     ///
-    /// The end of the client's input ends the stream, unless it has a `length` or `isFinite`.
+    /// A half-close by the client ends the stream, unless it has a `length` or `isFinite` is true.
     public mutating func beginStream(
         _ head: Response, length: Int? = nil, isFinite: Bool = false, at moment: Moment
     ) {
         guard phase != .ended else { return }
-        precondition(phase == .answering, "there is no request to answer")
+        precondition(phase == .answering, "no request is awaiting a response")
         willOutput(at: moment)
         phase = .streaming
         self.isFinite = isFinite || length != nil
@@ -72,8 +72,8 @@ extension Connection {
         appendPiece(head.body)
     }
 
-    /// Adds a piece to the stream. False: the piece was not taken, because the client reads too slowly (more
-    /// than ``Limits/outputBuffer`` would wait), or the connection was given up (``shouldClose``).
+    /// Appends data to the stream. Returns false without writing if the client reads too slowly (more than
+    /// ``Limits/outputBuffer`` would be queued) or the connection was abandoned (``shouldClose``).
     public mutating func writeStream(_ bytes: [UInt8], at moment: Moment) -> Bool {
         guard phase == .streaming else { return false }
         guard outputCount == 0 || bytes.count <= streamRoom else { return false }
@@ -82,11 +82,12 @@ extension Connection {
         return true
     }
 
-    /// How many bytes the stream takes now; more only if nothing waits at all.
+    /// The number of bytes that the stream can accept now. A larger write is accepted only if nothing is
+    /// queued.
     public var streamRoom: Int { max(0, limits.outputBuffer - outputCount) }
 
-    /// Ends the stream, after `last`, which is taken even if the buffer is full. A stream that is shorter
-    /// than its announced length closes the connection, so that the client sees that it is cut off.
+    /// Ends the stream after `last`, which is accepted even if the buffer is full. If the stream is shorter
+    /// than its declared length, the connection closes so that the client detects the truncation.
     public mutating func endStream(_ last: [UInt8] = [], at moment: Moment) {
         guard phase == .streaming else { return }
         willOutput(at: moment)
@@ -105,7 +106,7 @@ extension Connection {
         switch stream {
         case .none: break
         case .length(let left):
-            precondition(bytes.count <= left, "the stream is longer than announced")
+            precondition(bytes.count <= left, "the stream is longer than its declared length")
             stream = .length(left: left - bytes.count)
             outgoing.append(contentsOf: bytes)
         case .chunked:
@@ -130,7 +131,7 @@ extension Connection {
         outgoing.append(contentsOf: response.lines)
     }
 
-    /// The `Connection` field where it says something, and the end of the head.
+    /// Appends the `Connection` field, if needed, and the blank line that ends the head.
     private mutating func appendConnection(closes: Bool) {
         if closes {
             append("Connection: close\r\n\r\n", to: &outgoing)
@@ -142,7 +143,7 @@ extension Connection {
     }
 }
 
-/// The whole status line of a status that we use; of any other only `HTTP/1.1 `.
+/// Returns the status line of a known status, or only `HTTP/1.1 ` for any other.
 private func statusLine(_ status: Int) -> StaticString {
     switch status {
     case 200: "HTTP/1.1 200 OK\r\n"

@@ -1,35 +1,35 @@
 public import Primitives
 
-/// One HTTP/1.1 connection as the server sees it, without the socket.
+/// The server side of an HTTP/1.1 connection, without the socket.
 ///
-/// The driver hands in what it received and asks for the next request; answers come back as bytes in
-/// ``output``. Requests are parsed one at a time: the next pipelined one only after the present one was
-/// answered. Whatever the segmentation of the input, the requests and the output are the same.
+/// The driver passes in received bytes and polls for the next request. Responses are serialized into
+/// ``output``. A pipelined request is parsed only after the previous response. The requests and the output do
+/// not depend on how the input is segmented.
 ///
-/// The driver's loop: read while ``wantsRead``; ``received(_:at:)`` or ``receivedEnd(at:)``; take
-/// ``nextRequest()``; write ``output`` and tell ``wrote(_:at:)``; when ``wantsShutdown``, shut down the
-/// sending side and tell ``didShutdown(at:)``; when ``shouldClose``, close; at ``deadline``, ``expire(at:)``.
-/// Any of these calls may make a request available.
+/// The driver's loop: read while ``wantsRead``; call ``received(_:at:)`` or ``receivedEnd(at:)``; poll
+/// ``nextRequest()``; write ``output`` and call ``wrote(_:at:)``; when ``wantsShutdown``, shut down the
+/// sending side and call ``didShutdown(at:)``; when ``shouldClose``, close; at ``deadline``, call
+/// ``expire(at:)``. Any of these calls may make a request available.
 public struct Connection: Sendable {
-    /// Decides about a request when its head is complete and before its body is read. A response refuses it:
-    /// it is sent at once, without `100 (Continue)`, and the connection is closed.
+    /// Checks a request after its head is parsed and before its body is read. Returning a response rejects
+    /// the request: the response is sent immediately, without `100 (Continue)`, and the connection is closed.
     public typealias Admission = @Sendable (Request) -> Response?
 
-    /// Where the connection is with its present request.
+    /// The state of the current request.
     enum Phase: Sendable, Equatable {
-        /// Can become: length, chunks, ready (head complete), answering (refused), ended.
+        /// Can become: length, chunks, ready (head complete), responding (rejected), ended.
         case head
         /// Can become: ready (body complete), ended.
         case length(left: Int)
         /// Can become: ready (body complete), ended.
         case chunks
-        /// Can become: answering (given to the owner).
+        /// Can become: responding (passed to the handler).
         case ready
-        /// Can become: head (answered), streaming, ended.
+        /// Can become: head (response complete), streaming, ended.
         case answering
         /// Can become: head (stream complete), ended.
         case streaming
-        /// No further request. What is left to do is to write, to linger and to close.
+        /// No more requests. The connection only flushes, lingers and closes.
         case ended
     }
 
@@ -38,7 +38,7 @@ public struct Connection: Sendable {
     var phase = Phase.head
     private let inPlace = KeptInPlace()
 
-    // Input: what is unread begins at `cursor`.
+    // Input. Unread bytes start at `cursor`.
     private var input: [UInt8] = []
     private var cursor = 0
     private var parser = HeadParser()
@@ -47,20 +47,20 @@ public struct Connection: Sendable {
     private var body: [UInt8] = []
     private var bodyLimit = 0
 
-    // The request under way, as far as its answer depends on it.
+    // The properties of the current request that affect its response.
     var method = Method.get
     var minorVersion: UInt8 = 1
     var keepsAlive = true
     var stream = StreamFraming.none
-    /// Whether the stream is an ordinary response in pieces, which a half-closed client still gets.
+    /// Whether the stream is a finite response, which a half-closed client still receives.
     var isFinite = false
 
-    // Output: what is unwritten begins at `written`.
+    // Output. Unwritten bytes start at `written`.
     var outgoing: [UInt8] = []
     private var written = 0
     private var outputProgress: Instant
 
-    // Time and end.
+    // Timeouts and shutdown.
     private var headDeadline: Instant
     private var headBegan = false
     private var isFirst = true
@@ -73,10 +73,10 @@ public struct Connection: Sendable {
     private var isFinishing = false
     private var isAbandoned = false
 
-    /// Whether the client has ended its side.
+    /// Whether the client has closed its sending side.
     public private(set) var peerHasEnded = false
 
-    /// A connection accepted at `moment`. `admission` is asked about every request that announces a body.
+    /// Creates a newly accepted connection. `admission` checks every request that declares a body.
     public init(limits: Limits = Limits(), at moment: Moment, admission: Admission? = nil) {
         self.limits = limits
         self.admission = admission
@@ -84,36 +84,37 @@ public struct Connection: Sendable {
         headDeadline = moment.now + limits.headTimeout
     }
 
-    /// From now on this decides about requests that announce a body.
+    /// Replaces the admission check for requests that declare a body.
     public mutating func admit(by admission: Admission?) { self.admission = admission }
 }
 
 // MARK: - Input
 
 extension Connection {
-    /// Takes in what the socket gave.
+    /// Handles bytes read from the socket.
     public mutating func received(_ bytes: UnsafeRawBufferPointer, at moment: Moment) {
         guard accepts(bytes.count) else { return }
         unsafe input.append(contentsOf: bytes)
         advance(at: moment, fresh: true)
     }
 
-    /// Takes in what the socket gave.
+    /// Handles bytes read from the socket.
     public mutating func received(_ bytes: [UInt8], at moment: Moment) {
         guard accepts(bytes.count) else { return }
         input.append(contentsOf: bytes)
         advance(at: moment, fresh: true)
     }
 
-    /// The client has ended its side. What was received completely is still answered; an open-ended stream is
-    /// over.
+    /// Handles a half-close by the client. Complete requests still get responses, but an open-ended stream
+    /// ends.
     public mutating func receivedEnd(at moment: Moment) {
         guard !peerHasEnded else { return }
         peerHasEnded = true
         if phase != .streaming { advance(at: moment, fresh: false) } else if !isFinite { abandon() }
     }
 
-    /// Whether the driver should read: not while too much is unread or unsent, nor after the end.
+    /// Whether the driver should read. False while too much input or output is buffered, and after the end of
+    /// input.
     public var wantsRead: Bool {
         if isAbandoned || peerHasEnded { return false }
         switch phase {
@@ -124,7 +125,8 @@ extension Connection {
         }
     }
 
-    /// Whether new input is of any use; after the end it is counted and thrown away.
+    /// Returns whether new input should be buffered. After the connection has ended, input is counted and
+    /// discarded.
     private mutating func accepts(_ count: Int) -> Bool {
         guard phase != .ended, !isAbandoned else {
             lingered += count
@@ -138,7 +140,7 @@ extension Connection {
         return true
     }
 
-    /// Goes as far as the input allows. `fresh` says that bytes have arrived.
+    /// Parses as much input as possible. `fresh` is whether new bytes have arrived.
     private mutating func advance(at moment: Moment, fresh: Bool) {
         if fresh { bodyProgress = moment.now }
         do throws(ProtocolError) {
@@ -153,7 +155,7 @@ extension Connection {
         if peerHasEnded, phase != .ready, !isAnswering, outputCount <= limits.outputBuffer { end() }
     }
 
-    /// One part of a request; false if more input or an answer is needed first.
+    /// Parses one part of a request. Returns false if more input or a response is needed first.
     private mutating func step(at moment: Moment) throws(ProtocolError) -> Bool {
         switch phase {
         case .head:
@@ -208,7 +210,7 @@ extension Connection {
         bodyProgress = moment.now
         bodyReceived = input.count - cursor
         if case .length(let length) = parser.framing {
-            // No more is set aside than a client has a right to without having sent it.
+            // Cap the reservation, so that a client can't allocate much memory just by declaring a length.
             body.reserveCapacity(min(length, 64 * 1024))
             phase = .length(left: length)
         } else {
@@ -217,13 +219,13 @@ extension Connection {
         }
     }
 
-    /// The request whose body is still arriving, without it.
+    /// The request whose body is still being received, without the body.
     public var arriving: Request? { body.isEmpty ? nil : pending }
 
-    /// How many bytes of that body are here.
+    /// The number of body bytes received so far.
     public var arrivingBytes: Int { body.count }
 
-    /// Refuses the request whose body is still arriving, and ends the connection.
+    /// Rejects the request whose body is still being received, and ends the connection.
     public mutating func refuseArriving(_ response: Response, at moment: Moment) {
         guard !body.isEmpty else { return }
         (pending, body) = (nil, [])
@@ -236,7 +238,7 @@ extension Connection {
         phase = .ready
     }
 
-    /// Answers instead of the owner, and ends the connection.
+    /// Responds without involving the handler, and ends the connection.
     private mutating func refuse(_ response: Response, at moment: Moment) {
         var response = response
         response.closes = true
@@ -249,21 +251,21 @@ extension Connection {
 // MARK: - Requests
 
 extension Connection {
-    /// The next request, if it is complete and the one before was answered. Each is given once.
+    /// Returns the next request, once, if it is complete and the previous response has been sent.
     public mutating func nextRequest() -> Request? {
         guard phase == .ready, !isAbandoned else { return nil }
         phase = .answering
         return pending.take()
     }
 
-    /// Whether a request was given out and its answer is not complete.
+    /// Whether a request was returned and its response is not complete.
     public var isAnswering: Bool { phase == .answering || phase == .streaming }
 
-    /// Whether the answer under way is a stream.
+    /// Whether the current response is a stream.
     public var isStreaming: Bool { phase == .streaming }
 
-    /// One more answer at most (`Connection: close`): to the request under way, or to one that is on its way
-    /// now. An idle connection ends when it has been quiet for ``Limits/finishingIdle``.
+    /// Starts a graceful shutdown: at most one more response is sent, with `Connection: close`, for the
+    /// current request or one in transit. An idle connection ends after ``Limits/drainIdle`` of inactivity.
     public mutating func finish(at moment: Moment) {
         guard !isFinishing else { return }
         isFinishing = true
@@ -276,7 +278,7 @@ extension Connection {
 
     var willClose: Bool { !keepsAlive || isFinishing }
 
-    /// The answer is complete: the next request may begin, or none.
+    /// Completes the response, then ends the connection or starts on the next request.
     mutating func answered(closes: Bool, at moment: Moment) {
         if closes {
             end()
@@ -298,7 +300,7 @@ extension Connection {
         body = []
     }
 
-    /// Gives the connection up: nothing more is read or written, ``shouldClose`` is true.
+    /// Abandons the connection: nothing more is read or written, and ``shouldClose`` becomes true.
     public mutating func abandon() {
         end()
         isAbandoned = true
@@ -310,29 +312,29 @@ extension Connection {
 // MARK: - Output
 
 extension Connection {
-    /// The bytes that wait to be written.
+    /// The bytes queued for writing.
     public var output: ArraySlice<UInt8> { outgoing[written...] }
 
-    /// How many bytes wait to be written.
+    /// The number of bytes queued for writing.
     public var outputCount: Int { outgoing.count - written }
 
-    /// The memory of the output buffer, which shrinks only once it is empty. The small one that an idle
-    /// connection keeps does not count.
+    /// The capacity of the output buffer, which shrinks only when it is empty. The small buffer of an idle
+    /// connection does not count.
     public var bufferedOutput: Int { outgoing.isEmpty ? 0 : outgoing.capacity }
 
-    /// Since when the client has accepted none of the output that waits; nil if none waits.
+    /// When the client last accepted queued output; nil if nothing is queued.
     public var stalledSince: Instant? { outputCount > 0 ? outputProgress : nil }
 
-    /// Lends the bytes that wait to be written.
+    /// Calls `body` with the bytes queued for writing.
     public func withOutput<Result>(_ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         unsafe outgoing.withUnsafeBytes { bytes in
             unsafe body(UnsafeRawBufferPointer(rebasing: bytes[written...]))
         }
     }
 
-    /// The driver has written that many bytes of ``output``.
+    /// Records that the driver has written `count` bytes of ``output``.
     public mutating func wrote(_ count: Int, at moment: Moment) {
-        precondition(count >= 0 && count <= outputCount, "more was written than there was")
+        precondition(count >= 0 && count <= outputCount, "more bytes were written than were queued")
         guard count > 0 else { return }
         outputProgress = moment.now
         written += count
@@ -340,27 +342,27 @@ extension Connection {
             outgoing.removeAll(keepingCapacity: outgoing.capacity <= 8192)
             written = 0
         } else if written >= max(limits.outputBuffer, outgoing.count / 2) {
-            // Seldom enough that what is left is moved no more than once for each byte.
+            // This happens rarely enough that the copying is amortized to one move per byte.
             outgoing.removeSubrange(..<written)
             written = 0
         }
         guard phase == .head else { return }
-        // A client that is still taking the last answer is not idle.
+        // A client that is still reading the last response is not idle.
         if !headBegan, !isFirst, !isFinishing { headDeadline = moment.now + limits.keepAliveIdle }
         if cursor < input.count || peerHasEnded { advance(at: moment, fresh: false) }
     }
 
-    /// Output is about to be added: the time that the client has for it begins, unless it runs already.
+    /// Starts the write timeout, unless it is already running. Called before output is added.
     mutating func willOutput(at moment: Moment) {
         if outputCount == 0 { outputProgress = moment.now }
     }
 }
 
-// MARK: - Time and end
+// MARK: - Timeouts and shutdown
 
 extension Connection {
-    /// Whether the driver should shut down the sending side now: everything is written, and input that is
-    /// still on its way must be read so that the answer is not lost to a reset (RFC 9112, section 9.6).
+    /// Whether the driver should shut down the sending side now. All output is written, but input in transit
+    /// must still be read, so that a TCP reset does not discard the response (RFC 9112, section 9.6).
     public var wantsShutdown: Bool {
         phase == .ended && outputCount == 0 && !peerHasEnded && !hasShutDown && !isAbandoned
     }
@@ -379,7 +381,7 @@ extension Connection {
         return peerHasEnded || hasShutDown && lingered >= limits.lingerBytes
     }
 
-    /// When ``expire(at:)`` is due; ``Instant/never`` while the owner of a request takes its time.
+    /// When ``expire(at:)`` is due; ``Instant/never`` while the connection only waits for the handler.
     public var deadline: Instant {
         if isAbandoned { return .never }
         let write = outputCount > 0 ? outputProgress + limits.writeTimeout : .never
@@ -399,7 +401,7 @@ extension Connection {
         return min(idle, bodyBegan + limits.bodyIdle + allowed)
     }
 
-    /// The time is ``deadline`` or later.
+    /// Handles a timeout. Call it at or after ``deadline``.
     public mutating func expire(at moment: Moment) {
         guard moment.now >= deadline, deadline != .never else { return }
         if outputCount > 0, moment.now >= outputProgress + limits.writeTimeout {
@@ -409,7 +411,7 @@ extension Connection {
         switch phase {
         case .head where headBegan, .length, .chunks:
             refuse(ProtocolError(.requestTimeout, "the request did not arrive in time").response, at: moment)
-        // What was written is still to be read, and perhaps a request has crossed with the end.
+        // The client may not have read the last response yet, and another request may be in transit.
         case .head where isFinishing: end()
         case .head, .ended: abandon()
         case .ready, .answering, .streaming: break

@@ -1,6 +1,6 @@
 // The lexical rules of RFC 9110 and RFC 3986 that the parser needs, over bytes.
 
-/// Whether a byte may stand in a token (RFC 9110, section 5.6.2).
+/// Whether a byte is valid in a token (RFC 9110, section 5.6.2).
 func isTokenByte(_ byte: UInt8) -> Bool {
     switch byte {
     case 48...57, 65...90, 94...122, 33, 35...39, 42, 43, 45, 46, 124, 126: true
@@ -8,12 +8,12 @@ func isTokenByte(_ byte: UInt8) -> Bool {
     }
 }
 
-/// Whether a byte may stand in a field value: no control character but tab (RFC 9110, section 5.5).
+/// Whether a byte is valid in a field value: no control character except tab (RFC 9110, section 5.5).
 func isValueByte(_ byte: UInt8) -> Bool { byte >= 0x20 && byte != 0x7f || byte == 0x09 }
 
-/// Whether all of them may.
+/// Whether all bytes are valid in a field value.
 func areValueBytes(_ bytes: Span<UInt8>) -> Bool {
-    // Without a way out of the loop, so that it takes many bytes at a time: tokens are long.
+    // No early exit, so that the loop is vectorized: bearer tokens are long.
     var faults: UInt8 = 0
     for place in bytes.indices { faults |= isValueByte(bytes[place]) ? 0 : 1 }
     return faults == 0
@@ -22,7 +22,7 @@ func areValueBytes(_ bytes: Span<UInt8>) -> Bool {
 /// Whether a byte is white space within a line.
 func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
 
-/// Whether `range` of `bytes` is `word`, which is in lower case, in any case.
+/// Whether `range` of `bytes` equals `word`, ignoring case. `word` must be lowercase.
 func equals(_ bytes: Span<UInt8>, _ range: Range<Int>, _ word: StaticString) -> Bool {
     guard range.count == word.utf8CodeUnitCount else { return false }
     for place in 0..<range.count
@@ -32,7 +32,7 @@ func equals(_ bytes: Span<UInt8>, _ range: Range<Int>, _ word: StaticString) -> 
     return true
 }
 
-/// `range` without the white space at its ends.
+/// Returns `range` without leading and trailing white space.
 func trimmed(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Range<Int> {
     var (start, end) = (range.lowerBound, range.upperBound)
     while start < end, isBlank(bytes[start]) { start += 1 }
@@ -50,8 +50,8 @@ func forEachElement(_ bytes: Span<UInt8>, _ range: Range<Int>, _ body: (Range<In
     body(trimmed(bytes, start..<range.upperBound))
 }
 
-/// Whether `range` is `host [":" port]` (RFC 3986, section 3.2) without user information, or empty. A comma,
-/// which the RFC allows in names, is refused: it would be a list of hosts.
+/// Whether `range` is empty or `host [":" port]` (RFC 3986, section 3.2) without user information. The RFC
+/// allows commas in names, but they are rejected because they would form a list of hosts.
 func isAuthority(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Bool {
     var place = range.lowerBound
     let end = range.upperBound

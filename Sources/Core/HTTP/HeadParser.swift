@@ -1,8 +1,7 @@
-/// Reads the head of a request (RFC 9112, sections 2 to 5) line by line. A line is looked at when it is
-/// complete, so that nothing depends on how the bytes were cut; only lengths are checked before.
+/// Parses the head of a request (RFC 9112, sections 2 to 5) line by line. Until a line is complete only its
+/// length is checked, so the result does not depend on how the input is segmented.
 ///
-/// All places are relative to the beginning of the head, which must stay the same until the head is
-/// complete.
+/// All offsets are relative to the start of the head, which must not change until the head is complete.
 struct HeadParser: Sendable {
     /// How the body is delimited.
     enum Framing: Sendable, Equatable {
@@ -38,13 +37,13 @@ struct HeadParser: Sendable {
     /// Whether the connection may be used again (RFC 9112, section 9.3).
     var keepsAlive: Bool { !saysClose && (minorVersion == 1 || saysKeepAlive) }
 
-    /// Looks at what is there so far, from `start` on. True: the head is complete.
+    /// Parses the input available from `start` on. Returns true when the head is complete.
     mutating func advance(_ input: [UInt8], from start: Int, _ limits: Limits) throws(ProtocolError) -> Bool {
         let bytes = input.span.extracting(start...)
         while true {
             if !hasRequestLine, line < bytes.count {
                 let first = bytes[line]
-                // Other protocols are refused by their first byte instead of waiting for a line end.
+                // Reject other protocols by their first byte instead of waiting for a line end.
                 guard isTokenByte(first) || first == 13 || first == 10 else {
                     throw HeadParser.badRequestLine
                 }
@@ -59,7 +58,7 @@ struct HeadParser: Sendable {
                 try field(bytes, content, limits)
             } else if content.isEmpty {
                 emptyLines += 1
-                if emptyLines > 2 { throw .bad("there are empty lines before the request") }
+                if emptyLines > 2 { throw .bad("too many empty lines before the request") }
             } else {
                 try requestLine(bytes, content)
                 hasRequestLine = true
@@ -68,7 +67,7 @@ struct HeadParser: Sendable {
         }
     }
 
-    /// The request, without its body. `head` is the array whose span was parsed, from `start` on.
+    /// Builds the request, without its body. `input` and `start` must be the ones that were parsed.
     mutating func makeRequest(from input: [UInt8], at start: Int) -> Request {
         func copy(_ range: Range<Int>) -> [UInt8] {
             range.isEmpty ? [] : Array(input[start + range.lowerBound..<start + range.upperBound])
@@ -82,7 +81,8 @@ struct HeadParser: Sendable {
             authority = host.lowerBound - fieldsStart..<host.upperBound - fieldsStart
         }
         let path = path.isEmpty ? [UInt8(ascii: "/")] : copy(path)
-        // They go with the request, while they are in the processor's cache, not when it is answered.
+        // Hand the lines to the request now, while they are in the CPU cache, instead of releasing them after
+        // the response.
         defer { lines = [] }
         return Request(
             method: method, path: path, query: copy(query), minorVersion: minorVersion,
@@ -92,7 +92,7 @@ struct HeadParser: Sendable {
 
     // MARK: Lines
 
-    /// The content of the next line, if it is complete; `line` moves behind it.
+    /// Returns the content of the next line, if it is complete, and advances `line` past it.
     private mutating func nextLine(
         _ bytes: Span<UInt8>, _ limits: Limits
     ) throws(ProtocolError) -> Range<Int>? {
@@ -103,7 +103,7 @@ struct HeadParser: Sendable {
         let found = firstLineFeed(bytes, from: scanned)
         guard (found ?? bytes.count) - line <= limit + 1 else {
             throw hasRequestLine
-                ? ProtocolError(.fieldsTooLarge, "a header line or all of them together are too long")
+                ? ProtocolError(.fieldsTooLarge, "a header line or the header section is too long")
                 : ProtocolError(.uriTooLong, "the request line is too long")
         }
         guard let found else {
@@ -136,9 +136,11 @@ struct HeadParser: Sendable {
         guard !target.isEmpty, place < end, bytes[place] == 32 else { throw HeadParser.badRequestLine }
         try version(bytes, place + 1..<end)
         guard let method = HeadParser.method(bytes, token) else {
-            throw ProtocolError(.notImplemented, "the method is not known")
+            throw ProtocolError(.notImplemented, "unknown method")
         }
-        guard method != .connect else { throw ProtocolError(.notImplemented, "this server is no tunnel") }
+        guard method != .connect else {
+            throw ProtocolError(.notImplemented, "the CONNECT method is not supported")
+        }
         self.method = method
         try self.target(bytes, target)
     }
@@ -153,7 +155,7 @@ struct HeadParser: Sendable {
             throw HeadParser.badRequestLine
         }
         guard bytes[start + 5] == 49 else {
-            throw ProtocolError(.versionNotSupported, "this server speaks HTTP/1.1")
+            throw ProtocolError(.versionNotSupported, "unsupported HTTP version; use HTTP/1.1")
         }
         minorVersion = min(1, bytes[start + 7] - 48)
     }
@@ -180,7 +182,8 @@ struct HeadParser: Sendable {
         }
     }
 
-    /// The four forms of RFC 9112, section 3.2; the authority form belongs to CONNECT and is refused.
+    /// Parses the four target forms of RFC 9112, section 3.2. The authority form is only for CONNECT and is
+    /// rejected.
     private mutating func target(_ bytes: Span<UInt8>, _ target: Range<Int>) throws(ProtocolError) {
         var start = target.lowerBound
         let end = target.upperBound
@@ -211,7 +214,7 @@ struct HeadParser: Sendable {
                 guard end - place > 2, let high = hexValue(bytes[place + 1]),
                     let low = hexValue(bytes[place + 2]),
                     high | low != 0
-                else { throw .bad("the path's percent-encoding is malformed or stands for NUL") }
+                else { throw .bad("the path has malformed percent-encoding or encodes NUL") }
             }
             place += 1
         }
@@ -226,7 +229,7 @@ struct HeadParser: Sendable {
     ) throws(ProtocolError) {
         let colon = try HeadParser.fieldName(bytes, content)
         guard lines.count < limits.fieldCount else {
-            throw ProtocolError(.fieldsTooLarge, "there are too many header lines")
+            throw ProtocolError(.fieldsTooLarge, "too many header lines")
         }
         let value = trimmed(bytes, colon + 1..<content.upperBound)
         guard areValueBytes(bytes.extracting(value)) else {
@@ -240,26 +243,26 @@ struct HeadParser: Sendable {
                 valueOffset: UInt16(value.lowerBound - name.lowerBound), valueCount: UInt16(value.count)))
         switch name.count {
         case 4 where equals(bytes, name, "host"):
-            guard host == nil else { throw .bad("there are two Host lines") }
-            guard isAuthority(bytes, value) else { throw .bad("the Host is malformed") }
+            guard host == nil else { throw .bad("duplicate Host header") }
+            guard isAuthority(bytes, value) else { throw .bad("the Host header is malformed") }
             host = value
         case 6 where equals(bytes, name, "expect"):
             if equals(bytes, value, "100-continue") { expectsContinue = true } else { expectsOther = true }
         case 10 where equals(bytes, name, "connection"): connection(bytes, value)
         case 14 where equals(bytes, name, "content-length"):
-            guard contentLength == nil else { throw .bad("there are two Content-Length lines") }
+            guard contentLength == nil else { throw .bad("duplicate Content-Length header") }
             guard let length = HeadParser.number(bytes, value) else {
-                throw .bad("the Content-Length is malformed")
+                throw .bad("the Content-Length header is malformed")
             }
             contentLength = length
         case 17 where equals(bytes, name, "transfer-encoding"):
-            guard transferEncoding == nil else { throw .bad("there are two Transfer-Encoding lines") }
+            guard transferEncoding == nil else { throw .bad("duplicate Transfer-Encoding header") }
             transferEncoding = value
         default: break
         }
     }
 
-    /// Where the colon is that ends the name of the field line `content`.
+    /// Returns the offset of the colon after the name in the field line `content`.
     static func fieldName(_ bytes: Span<UInt8>, _ content: Range<Int>) throws(ProtocolError) -> Int {
         var colon = content.lowerBound
         if isBlank(bytes[colon]) { throw .bad("a header line begins with white space") }
@@ -296,11 +299,13 @@ struct HeadParser: Sendable {
     // MARK: End of the head
 
     private mutating func complete(_ bytes: Span<UInt8>) throws(ProtocolError) {
-        if host == nil, minorVersion == 1 { throw .bad("there is no Host line") }
+        if host == nil, minorVersion == 1 { throw .bad("the Host header is missing") }
         if let coding = transferEncoding {
-            // RFC 9112, section 6.1: both may only mean an attempt to smuggle a request.
-            if contentLength != nil { throw .bad("there are both Content-Length and Transfer-Encoding") }
-            if minorVersion == 0 { throw .bad("HTTP/1.0 has no Transfer-Encoding") }
+            // RFC 9112, section 6.1: sending both may be an attempt at request smuggling.
+            if contentLength != nil {
+                throw .bad("Content-Length and Transfer-Encoding can't be used together")
+            }
+            if minorVersion == 0 { throw .bad("HTTP/1.0 does not support Transfer-Encoding") }
             try check(bytes, coding: coding)
             framing = .chunked
         } else if let length = contentLength, length > 0 {
@@ -309,12 +314,12 @@ struct HeadParser: Sendable {
         if minorVersion == 0 {
             expectsContinue = false
         } else if expectsOther {
-            throw ProtocolError(.expectationFailed, "the only expectation that is met is 100-continue")
+            throw ProtocolError(.expectationFailed, "only Expect: 100-continue is supported")
         }
     }
 
-    /// Only `chunked` is accepted. A list that ends in it is a coding that we do not know (501); anything
-    /// else leaves the end of the body in doubt (400).
+    /// Accepts only `chunked`. A list that ends in it contains an unsupported coding (501). Anything else
+    /// makes the body's length ambiguous (400).
     private func check(_ bytes: Span<UInt8>, coding: Range<Int>) throws(ProtocolError) {
         if equals(bytes, coding, "chunked") { return }
         var (isList, chunked, endsChunked) = (true, 0, false)
@@ -324,17 +329,19 @@ struct HeadParser: Sendable {
             isList = isList && !element.isEmpty
             for place in element where !isTokenByte(bytes[place]) { isList = false }
         }
-        guard isList, endsChunked, chunked == 1 else { throw .bad("the Transfer-Encoding is malformed") }
-        throw ProtocolError(.notImplemented, "the only transfer coding is chunked")
+        guard isList, endsChunked, chunked == 1 else {
+            throw .bad("the Transfer-Encoding header is malformed")
+        }
+        throw ProtocolError(.notImplemented, "only the chunked transfer coding is supported")
     }
 }
 
-/// The place of the first line feed at or after `start`.
+/// Returns the offset of the first line feed at or after `start`.
 func firstLineFeed(_ bytes: Span<UInt8>, from start: Int) -> Int? {
     var place = start
     let ones: UInt64 = 0x0101_0101_0101_0101
     while place + 8 <= bytes.count {
-        // Eight at a time: a line feed becomes a zero, and nothing else begins to borrow.
+        // Test eight bytes at a time: XOR turns a line feed into zero, and only a zero byte starts a borrow.
         let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: place, as: UInt64.self) ^ ones * 10
         if (word &- ones) & ~word & (ones << 7) != 0 { break }
         place += 8

@@ -1,60 +1,62 @@
 public import Primitives
 
-/// How much and how slowly a client may send, and how much may wait to be read by it.
+/// Size limits and timeouts for HTTP connections.
 ///
-/// Sizes are bytes.
+/// Sizes are in bytes.
 public struct Limits: Sendable {
-    /// The longest request line without its line end; beyond it 414. The longest keys fit, both ends of a
-    /// range, with each byte as three (`%D0`).
+    /// The maximum length of the request line, without its line end (414). It fits two maximum-length keys,
+    /// the bounds of a range, with every byte percent-encoded.
     public var requestLine = 28 * 1024
-    /// The longest header line without its line end; beyond it 431. At most 65,535.
+    /// The maximum length of a header line, without its line end (431). At most 65,535.
     public var fieldLine = 8 * 1024
-    /// The longest header section, all lines with their line ends; beyond it 431.
+    /// The maximum size of the header section, including line ends (431).
     public var head = 48 * 1024
-    /// How many header lines a request may have; beyond it 431.
+    /// The maximum number of header lines (431).
     public var fieldCount = 100
-    /// The longest body, unless ``bodyLimits`` says otherwise; beyond it 413.
+    /// The maximum body size, unless ``bodyLimits`` overrides it (413).
     public var body = 2 * 1024 * 1024
-    /// Body limits by the beginning of the raw path (without `/api/v1`); the first that fits counts.
+    /// Body limits by raw path prefix (without `/api/v1`). The first match applies.
     public var bodyLimits: [BodyLimit] = []
-    /// How many bytes a server may hold of bodies that are still arriving, besides one; beyond it 503.
+    /// The maximum total size of the partially received bodies in a server, not counting one of them (503).
     public var bodies = 256 * 1024 * 1024
-    /// The longest line with a chunk's size and extensions; beyond it 400.
+    /// The maximum length of a chunk size line, including extensions (400).
     public var chunkLine = 256
-    /// How many bytes of chunk extensions a body may have altogether; beyond it 400.
+    /// The maximum total size of a body's chunk extensions (400).
     public var chunkExtensions = 1024
-    /// How many bytes of trailers a body may have; beyond it 431.
+    /// The maximum size of a body's trailers (431).
     public var trailers = 4 * 1024
-    /// How long a head may take from its first byte (on a new connection: from the beginning); then 408.
+    /// The timeout for receiving a head (408), from its first byte or, on a new connection, from the accept.
     public var headTimeout = Instant.Span.seconds(10)
-    /// How long a body may pause; then 408.
+    /// The maximum pause within a body (408).
     public var bodyIdle = Instant.Span.seconds(30)
-    /// The slowest pace of a body, bytes a second, after ``bodyIdle`` has passed; then 408. Zero: any pace.
+    /// The minimum body rate in bytes per second, after a grace period of ``bodyIdle`` (408). Zero disables
+    /// the check.
     public var bodyRate = 1024
-    /// How long a connection may stay open between two requests; then it is closed without a word.
+    /// How long a connection may be idle between requests before it is closed silently.
     public var keepAliveIdle = Instant.Span.seconds(75)
-    /// How long a connection must have been quiet to be closed without a word when the server finishes: until
-    /// then its client may be sending a request.
+    /// How long a connection must be idle before it is closed silently during shutdown. Until then a request
+    /// may be in transit.
     public var finishingIdle = Instant.Span.milliseconds(500)
-    /// How long the client may take nothing of what waits to be written; then the connection is dropped.
+    /// How long the client may accept no queued output before the connection is dropped.
     public var writeTimeout = Instant.Span.seconds(10)
-    /// How long a closing connection reads on, so that the answer is not lost to a reset.
+    /// How long a closing connection keeps reading, so that a TCP reset does not discard the response.
     public var lingerTimeout = Instant.Span.seconds(1)
-    /// How many bytes a closing connection reads on.
+    /// The maximum number of bytes that a closing connection reads.
     public var lingerBytes = 16 * 1024 * 1024
-    /// How much output may wait before a stream refuses more and the next pipelined request is held back.
+    /// The amount of queued output above which a stream rejects writes and the next pipelined request is held
+    /// back.
     public var outputBuffer = 256 * 1024
-    /// How much unread input may wait behind a request under way before reading stops.
+    /// The amount of unread input behind the current request at which reading stops.
     public var inputBuffer = 64 * 1024
 
     /// The limits of a Parley node.
     public init() {}
 
-    /// A body limit for one part of the path space.
+    /// A body limit for a path prefix.
     public struct BodyLimit: Sendable {
-        /// The beginning of the raw path, as in `/snapshots`.
+        /// The prefix of the raw path, such as `/snapshots`.
         public var prefix: String
-        /// The longest body below it.
+        /// The maximum body size.
         public var bytes: Int
         /// A limit of `bytes` for every path that begins with `prefix`.
         public init(prefix: String, bytes: Int) {

@@ -1,26 +1,26 @@
-/// A request method that the server knows (RFC 9110, section 9; RFC 5789 for PATCH). A request with any other
-/// token is answered 501 by the connection and never surfaces.
+/// A request method that the server knows (RFC 9110, section 9; RFC 5789 for PATCH). The connection itself
+/// responds to any other method with 501.
 public enum Method: UInt8, Sendable, Hashable, CaseIterable {
-    /// Reads.
+    /// Retrieves the resource.
     case get
-    /// Reads without the body.
+    /// Like `get`, without the body.
     case head
-    /// Stores at the target.
+    /// Creates or replaces the resource.
     case put
-    /// Processes at the target.
+    /// Submits data to the resource.
     case post
-    /// Removes the target.
+    /// Deletes the resource.
     case delete
-    /// Changes a part of the target.
+    /// Modifies part of the resource.
     case patch
-    /// Asks what the target can do.
+    /// Lists the allowed methods.
     case options
-    /// Asks for an echo; routed like the others so that the answer is 405.
+    /// Requests an echo. Routed like the others, so that the response is 405.
     case trace
-    /// Asks for a tunnel; the connection answers 501 itself.
+    /// Requests a tunnel. The connection itself responds with 501.
     case connect
 
-    /// The token as it stands in a request line.
+    /// The method as it appears in a request line.
     public var name: StaticString {
         switch self {
         case .get: "GET"
@@ -37,6 +37,6 @@ public enum Method: UInt8, Sendable, Hashable, CaseIterable {
 }
 
 extension Method {
-    /// Whether the method promises not to change anything (RFC 9110, section 9.2.1).
+    /// Whether the method is read-only (RFC 9110, section 9.2.1).
     public var isSafe: Bool { self == .get || self == .head || self == .options || self == .trace }
 }

@@ -1,16 +1,16 @@
 public import Primitives
 
-/// What a connection has to be told about the driver's present turn: the time, and the `Date` and `Server`
-/// lines that every response of the turn carries. The lines are formatted once a second, not once a response.
+/// The context of one iteration of the driver's loop: the time, and the `Date` and `Server` lines for its
+/// responses. The lines are formatted once per second, not once per response.
 public struct Moment: Sendable {
-    /// The present on the monotonic clock.
+    /// The current monotonic time.
     public private(set) var now: Instant
     /// `Server: …` and `Date: …`, each with its line end.
     private(set) var standardFields: [UInt8]
     private let server: String
     private var second: Int64
 
-    /// The present, for a server that calls itself `server`, as in `parley/0.1.0`.
+    /// Creates a context. `server` is the value of the `Server` header, such as `parley/0.1.0`.
     public init(now: Instant, wallTime: WallTime, server: String) {
         self.now = now
         self.server = String(server.unicodeScalars.filter { (0x20...0x7e).contains($0.value) })
@@ -18,7 +18,7 @@ public struct Moment: Sendable {
         self.standardFields = Moment.lines(server: self.server, wallTime: wallTime)
     }
 
-    /// Moves on; cheap within the same second.
+    /// Updates the time. This is cheap within the same second.
     public mutating func advance(to now: Instant, wallTime: WallTime) {
         self.now = now
         let second = wallTime.milliseconds / 1000

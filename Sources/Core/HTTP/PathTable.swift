@@ -1,6 +1,6 @@
-// The router without its handlers: not generic, so that it is compiled once and fast.
+// The router without its handlers. It is not generic, so that it is compiled once and runs fast.
 
-/// Patterns and where they lead, as places in the route table.
+/// Maps path patterns to indexes in the route table.
 struct PathTable: Sendable {
     enum Match {
         case found(Int, Captures)
@@ -19,8 +19,7 @@ struct PathTable: Sendable {
             if index == patterns.count { patterns.append(PathPattern(route.pattern)) }
             patterns[index].add(route.method, at: place)
         }
-        // Literals before captures, and captures of one segment before those of many: the closest pattern
-        // wins.
+        // The most specific pattern wins: literals, then single-segment captures, then catch-alls.
         self.patterns = patterns.enumerated().sorted { a, b in
             (a.element.looseness, -a.element.literal.count, a.offset)
                 < (b.element.looseness, -b.element.literal.count, b.offset)
@@ -50,7 +49,7 @@ struct PathTable: Sendable {
         return .notFound
     }
 
-    /// How much of a path is the optional `/api/v1`.
+    /// Returns the length of the path's optional `/api/v1` prefix.
     static func prefixLength(of path: [UInt8]) -> Int {
         let prefix: StaticString = "/api/v1"
         let count = prefix.utf8CodeUnitCount
@@ -67,7 +66,7 @@ struct PathTable: Sendable {
     }
 }
 
-/// A pattern taken apart, with the routes of its methods.
+/// A parsed pattern, with the route for each of its methods.
 struct PathPattern: Sendable {
     enum Segment: Sendable {
         case literal([UInt8])
@@ -77,25 +76,25 @@ struct PathPattern: Sendable {
     let text: String
     /// The bytes before the first capture.
     let literal: [UInt8]
-    /// What follows ``literal``: captures, and literals (slashes included) between them.
+    /// The segments after ``literal``: captures, and the literals between them, including slashes.
     let segments: [Segment]
     let names: [String]
     private(set) var methods: [Method] = []
     private var places: [Int] = []
 
     init(_ text: String) {
-        precondition(text.hasPrefix("/"), "a pattern begins with a slash: \(text)")
+        precondition(text.hasPrefix("/"), "a pattern must begin with a slash: \(text)")
         var segments: [Segment] = []
         var names: [String] = []
         var literal: [UInt8] = []
         for part in text.dropFirst().split(separator: "/", omittingEmptySubsequences: false) {
             literal.append(UInt8(ascii: "/"))
             guard part.hasPrefix("{"), part.hasSuffix("}") else {
-                precondition(!part.contains("{"), "a capture is a whole segment: \(text)")
+                precondition(!part.contains("{"), "a capture must be a whole segment: \(text)")
                 literal += part.utf8
                 continue
             }
-            if case .rest = segments.last { preconditionFailure("the rest is not at the end: \(text)") }
+            if case .rest = segments.last { preconditionFailure("a catch-all capture must be last: \(text)") }
             segments.append(.literal(literal))
             literal = []
             let isRest = part.hasSuffix("...}")
@@ -103,7 +102,7 @@ struct PathPattern: Sendable {
             names.append(String(part.dropFirst().dropLast(isRest ? 4 : 1)))
         }
         if case .rest = segments.last {
-            precondition(literal.isEmpty, "the rest is not at the end: \(text)")
+            precondition(literal.isEmpty, "a catch-all capture must be last: \(text)")
         }
         if !literal.isEmpty { segments.append(.literal(literal)) }
         guard case .literal(let first)? = segments.first else { preconditionFailure("empty pattern") }
@@ -113,7 +112,7 @@ struct PathPattern: Sendable {
         self.names = names
     }
 
-    /// 0 for a pattern of literals, 1 for one with captures of single segments, 2 for one with a rest.
+    /// 0 for a literal pattern, 1 for one with single-segment captures, 2 for one with a catch-all.
     var looseness: Int {
         if case .rest = segments.last { 2 } else { names.isEmpty ? 0 : 1 }
     }
@@ -130,14 +129,14 @@ struct PathPattern: Sendable {
         return methods.firstIndex(of: .get).map { places[$0] }
     }
 
-    /// The captures of a path, decoded.
+    /// The result of matching a path, with its decoded captures.
     enum Fit {
         case fits([[UInt8]])
         case malformed
         case no
     }
 
-    /// Takes the captures out of a path that begins with ``literal`` at `start`.
+    /// Extracts the captures from a path that has ``literal`` at `start`.
     func fit(_ path: [UInt8], from start: Int) -> Fit {
         var place = start + literal.count
         var values: [[UInt8]] = []
@@ -166,7 +165,7 @@ struct PathPattern: Sendable {
 }
 
 extension [UInt8] {
-    /// Whether `bytes` stand at `place`.
+    /// Whether `bytes` occur at `offset`.
     func hasBytes(_ bytes: [UInt8], at place: Int) -> Bool {
         guard count - place >= bytes.count else { return false }
         for index in bytes.indices where self[place + index] != bytes[index] { return false }

@@ -1,7 +1,7 @@
 /// Percent-encoding (RFC 3986, section 2.1).
 public enum Percent {
-    /// The bytes that `encoded` stands for, or nil if a `%` is not followed by two hexadecimal digits. It
-    /// decodes once: `%2541` is `%41`. With `plusIsSpace`, as in forms, `+` is a space.
+    /// Decodes `encoded`, or returns nil if a `%` is not followed by two hexadecimal digits. It decodes only
+    /// once: `%2541` becomes `%41`. With `plusIsSpace`, `+` is a space, as in HTML forms.
     public static func decode(_ encoded: ArraySlice<UInt8>, plusIsSpace: Bool = false) -> [UInt8]? {
         decodedIfNeeded(encoded, plusIsSpace: plusIsSpace).map { Array($0) }
     }
@@ -33,8 +33,8 @@ public enum Percent {
         return decoded[...]
     }
 
-    /// Appends `bytes` so that they can stand in a path segment or a query: all but unreserved characters
-    /// (RFC 3986, section 2.3) are encoded; `/` too, unless `keepingSlashes`.
+    /// Appends `bytes`, encoded for a path segment or a query. Everything except unreserved characters (RFC
+    /// 3986, section 2.3) is encoded, including `/` unless `keepingSlashes` is true.
     public static func encode(
         _ bytes: some Sequence<UInt8>, keepingSlashes: Bool = false, into output: inout [UInt8]
     ) {

@@ -1,9 +1,9 @@
-/// Why a request was refused before anyone saw it. The connection answers and closes: after a doubt about
-/// framing nothing that follows can be trusted to be what the client meant.
+/// An error that rejects a request before it reaches a handler. The connection responds and closes, because
+/// after a framing error the rest of the input can't be trusted.
 public struct ProtocolError: Error, Sendable {
-    /// The kinds of refusal, each with its status and its name in the error catalogue.
+    /// The kinds of protocol errors, each with its status and its code in the error catalogue.
     public enum Code: String, Sendable, CaseIterable {
-        /// The request is not HTTP/1.x, or its framing is in doubt.
+        /// The request is not HTTP/1.x, or its framing is ambiguous.
         case badRequest = "bad_request"
         /// Head or body did not arrive in time.
         case requestTimeout = "request_timeout"
@@ -20,7 +20,7 @@ public struct ProtocolError: Error, Sendable {
         /// A version other than HTTP/1.x.
         case versionNotSupported = "version_not_supported"
 
-        /// The status code that goes with it.
+        /// The HTTP status code.
         public var status: Int {
             switch self {
             case .badRequest: 400
@@ -34,7 +34,7 @@ public struct ProtocolError: Error, Sendable {
             }
         }
 
-        /// The kind in words.
+        /// A short human-readable title.
         public var title: StaticString {
             switch self {
             case .badRequest: "Bad request"
@@ -51,7 +51,7 @@ public struct ProtocolError: Error, Sendable {
 
     /// The kind.
     public let code: Code
-    /// What exactly was wrong.
+    /// A description of this occurrence.
     public let detail: StaticString
 
     init(_ code: Code, _ detail: StaticString) {
@@ -61,7 +61,7 @@ public struct ProtocolError: Error, Sendable {
 
     static func bad(_ detail: StaticString) -> ProtocolError { ProtocolError(.badRequest, detail) }
 
-    /// The answer as problem details (RFC 9457). The texts are our own literals and need no escaping.
+    /// The response, as problem details (RFC 9457). The texts are our own literals and need no escaping.
     var response: Response {
         let code = code.rawValue
         let body =

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Why a query was refused.
+/// An error in a query string.
 public enum QueryError: Error, Equatable, Sendable {
     /// A `%` without two hexadecimal digits after it, in the parameter with this position (from 0).
     case malformedEncoding(parameter: Int)
@@ -10,8 +10,8 @@ public enum QueryError: Error, Equatable, Sendable {
     case nameNotText(parameter: Int)
 }
 
-/// The parameters of a request in their order (`application/x-www-form-urlencoded`: `+` is a space). Names
-/// are text, values are bytes, and repeated names stay visible, so that the caller can refuse them.
+/// A request's query parameters, in order (`application/x-www-form-urlencoded`: `+` is a space). Names are
+/// text and values are bytes. Repeated names are preserved, so that the caller can reject them.
 public struct Query: Sendable, Equatable {
     /// One parameter.
     public struct Parameter: Sendable, Equatable {
@@ -25,14 +25,14 @@ public struct Query: Sendable, Equatable {
         /// The value as text, or nil if it is not UTF-8.
         public var text: String? { String(checked: value[...]) }
 
-        /// The value as a whole number: decimal digits only, no sign, within 64 bits; nil for anything else.
+        /// The value as an unsigned 64-bit integer, or nil unless it has only decimal digits and fits.
         public var unsigned: UInt64? { decimal(value) }
     }
 
     /// All parameters in their order.
     public let parameters: [Parameter]
 
-    /// Reads what follows the `?` of a target.
+    /// Parses the part of a request target after the `?`.
     public init(parsing raw: [UInt8]) throws(QueryError) {
         var parameters: [Parameter] = []
         var start = 0
@@ -70,7 +70,7 @@ public struct Query: Sendable, Equatable {
     }
 }
 
-/// The number that decimal digits stand for; nil for signs, spaces, no digits at all, or more than 64 bits.
+/// Parses decimal digits. Returns nil for signs, spaces, empty input or 64-bit overflow.
 func decimal(_ digits: some Sequence<UInt8>) -> UInt64? {
     var number: UInt64 = 0
     var isEmpty = true

@@ -2,21 +2,21 @@ import Primitives
 
 /// A complete request: head and body.
 ///
-/// The field lines stay where they were received, in one buffer with a table of places; nothing is turned
-/// into text before someone asks for text.
+/// The field lines are stored as received, in one buffer with a table of offsets, and are converted to
+/// strings only on demand.
 public struct Request: Sendable {
-    /// What to do.
+    /// The request method.
     public var method: Method
     /// The path, still percent-encoded, beginning with `/` (or `*` of `OPTIONS *`). Its percent-encoding is
     /// well-formed and has no `%00`. The scheme and authority of an absolute target are not part of it.
     public var path: [UInt8]
-    /// What follows the first `?` of the target, still percent-encoded; empty if there is none.
+    /// The part of the target after the first `?`, still percent-encoded; empty if there is none.
     public var query: [UInt8]
     /// The body, without its transfer coding.
     public var body: [UInt8]
     /// 0 or 1 of HTTP/1.0 and HTTP/1.1; later minor versions count as 1 (RFC 9110, section 2.5).
     public let minorVersion: UInt8
-    /// Whether the connection may be used again after the answer.
+    /// Whether the connection may be reused after the response.
     public let keepsAlive: Bool
     /// The bytes that the tables point into: request line and field lines.
     let head: [UInt8]
@@ -24,7 +24,7 @@ public struct Request: Sendable {
     private let authorityStart: Int
     private let authorityEnd: Int
 
-    /// Where the name and the value of one field line are.
+    /// The location of one field line's name and value.
     struct FieldLine: Sendable {
         var start: UInt32
         var nameCount: UInt16
@@ -48,8 +48,8 @@ public struct Request: Sendable {
         self.authorityEnd = authority.upperBound
     }
 
-    /// A request that did not come over a connection: for tests and for requests that the program makes to
-    /// itself. `target` is a path with an optional query; the authority is the `host` field.
+    /// Creates a request without a connection, for tests and internal requests. `target` is a path with an
+    /// optional query. The authority is taken from the `host` field.
     public init(
         method: Method, target: String, fields: [(name: String, value: String)] = [], body: [UInt8] = []
     ) {
@@ -78,12 +78,11 @@ public struct Request: Sendable {
         self.body = body
     }
 
-    /// The host and port that the client asked for: of an absolute target, or else of `Host`; empty if
-    /// neither.
+    /// The requested host and port, from an absolute target or else from `Host`; empty if there is neither.
     public var authority: ArraySlice<UInt8> { head[authorityStart..<authorityEnd] }
 
-    /// Whether the request came with a length or a transfer coding; without, the body is empty because nobody
-    /// said that there is one (411 where a value is required).
+    /// Whether the request has a length or a transfer coding. Without either, the body is absent rather than
+    /// empty (411 where a value is required).
     public var announcesBody: Bool {
         !body.isEmpty || field("content-length") != nil || field("transfer-encoding") != nil
     }
@@ -102,7 +101,7 @@ public struct Request: Sendable {
         return values
     }
 
-    /// How many fields have this name.
+    /// Returns the number of fields with this name.
     public func countFields(named lowercaseName: StaticString) -> Int {
         lines.count { named(lowercaseName, $0) }
     }

@@ -1,45 +1,45 @@
-/// An answer to a request. Its framing (`Content-Length`, `Transfer-Encoding`, `Connection`), `Date` and
-/// `Server` are the connection's business and cannot be set here.
+/// An HTTP response. The connection sets the framing fields (`Content-Length`, `Transfer-Encoding`,
+/// `Connection`), `Date` and `Server`, so they can't be set here.
 public struct Response: Sendable {
     /// The status code, 200...599.
     public var status: Int
-    /// The body. It is left out, but its length told, in answers to HEAD; 204 and 304 have none.
+    /// The body. A response to HEAD includes only its length; 204 and 304 have none.
     public var body: [UInt8]
     /// Whether the connection is closed after this response.
     public var closes = false
-    /// By what its owner tells what kind of answer it is; 0 says nothing. It is not sent.
+    /// A tag by which the caller classifies the response; 0 means none. It is not sent.
     public var mark: UInt8 = 0
     /// The field lines, each with its line end.
     private(set) var lines: [UInt8] = []
-    /// One bit for each class of names that was set, so that a first `setField` need not search.
+    /// A one-hash Bloom filter of the field names, so that the first `setField` for a name need not search.
     private var seen: UInt64 = 0
 
-    /// An answer with this status and body.
+    /// Creates a response.
     public init(status: Int, body: [UInt8] = []) {
         self.status = status
         self.body = body
     }
 
-    /// An answer with a body of this type.
+    /// Creates a response with a content type.
     public init(status: Int, contentType: StaticString, body: [UInt8]) {
         self.init(status: status, body: body)
         addField("Content-Type", contentType)
     }
 
-    /// Makes this the only field with that name. Control characters in the value are percent-encoded, so that
-    /// a value can never end its line (the class of CVE-2022-3215).
+    /// Sets a field, replacing any with the same name. Control characters in the value are percent-encoded to
+    /// prevent header injection (as in CVE-2022-3215).
     public mutating func setField(_ name: StaticString, _ value: String) {
         removeField(name)
         addField(name, value)
     }
 
-    /// Makes this the only field with that name.
+    /// Sets a field, replacing any with the same name.
     public mutating func setField(_ name: StaticString, _ value: [UInt8]) {
         removeField(name)
         addField(name, value)
     }
 
-    /// Makes this the only field with that name.
+    /// Sets a field, replacing any with the same name.
     public mutating func setField(_ name: StaticString, _ value: Int) {
         removeField(name)
         begin(name)
@@ -47,7 +47,7 @@ public struct Response: Sendable {
         appendLineEnd(to: &lines)
     }
 
-    /// Makes this the only field with that name.
+    /// Sets a field, replacing any with the same name.
     public mutating func setField(_ name: StaticString, _ value: UInt64) {
         removeField(name)
         begin(name)
@@ -74,7 +74,8 @@ public struct Response: Sendable {
         appendLineEnd(to: &lines)
     }
 
-    /// The value of the first field with this name (in any case), for tests and for those who amend answers.
+    /// Returns the value of the first field with this name, ignoring case. Used by tests and by code that
+    /// amends responses.
     public func fieldText(_ name: String) -> String? {
         for line in lines.split(separator: UInt8(ascii: "\n")) {
             guard let colon = line.firstIndex(of: UInt8(ascii: ":")),

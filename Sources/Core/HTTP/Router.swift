@@ -1,16 +1,16 @@
-/// One line of the route table.
+/// An entry of the route table.
 ///
-/// A pattern is a path whose segments are literals or captures: `{name}` is one segment, `{name...}` the rest
-/// of the path, slashes included, and only allowed at the end. A capture is never empty.
+/// A pattern is a path whose segments are literals or captures. `{name}` captures one segment. `{name...}`
+/// captures the rest of the path, including slashes, and must be last. A capture is never empty.
 public struct Route<Handler: Sendable>: Sendable {
     /// The method that is routed.
     public let method: Method
     /// The pattern, which is also the route's name in documents and metrics.
     public let pattern: String
-    /// What the table's owner does with it.
+    /// The handler for matching requests.
     public let handler: Handler
 
-    /// A line of the table.
+    /// Creates a route.
     public init(_ method: Method, _ pattern: String, _ handler: Handler) {
         self.method = method
         self.pattern = pattern
@@ -18,57 +18,55 @@ public struct Route<Handler: Sendable>: Sendable {
     }
 }
 
-/// What the captures of a pattern stand for, percent-decoded once.
+/// The captured values of a pattern, percent-decoded once.
 public struct Captures: Sendable {
     let names: [String]
     let values: [[UInt8]]
 
-    /// The bytes that the capture with this name stands for. Stops the process if the pattern has none: names
-    /// are literals of the program.
+    /// The value of the capture with this name. Traps if the pattern has none, which is a programming error.
     public subscript(name: String) -> [UInt8] {
         guard let place = names.firstIndex(of: name) else { preconditionFailure("no capture named \(name)") }
         return values[place]
     }
 
-    /// The first capture of a pattern. Stops the process if the pattern has none.
+    /// The first capture. Traps if the pattern has none.
     public var first: [UInt8] { values[0] }
 
     /// The second capture of a pattern; nil if it has only one.
     public var second: [UInt8]? { values.count > 1 ? values[1] : nil }
 }
 
-/// Where a request leads.
+/// The result of routing a request.
 public enum RouteMatch<Handler: Sendable>: Sendable {
-    /// To this route. `HEAD` leads to the route for `GET` unless it has its own.
+    /// A route matches. `HEAD` uses the `GET` route unless it has its own.
     case found(Route<Handler>, Captures)
     /// The path is known, the method is not: 405 with this `Allow`.
     case methodNotAllowed(allow: String)
     /// `OPTIONS` without a route of its own: 204 with this `Allow`.
     case options(allow: String)
-    /// No pattern fits: 404.
+    /// No pattern matches: 404.
     case notFound
-    /// A capture's percent-encoding is malformed: 400. (A connection lets no such path through.)
+    /// A capture's percent-encoding is malformed: 400. (A connection rejects such paths earlier.)
     case malformed
 }
 
-/// Finds the route of a request in a table that is data.
+/// Matches requests against a route table.
 ///
-/// Literals are compared with the path as it was sent: nothing is decoded, no `.` or `..` segment is resolved
-/// and no slash is merged before a route is chosen, so a path cannot mean one route here and another one to a
-/// proxy. Captures are then decoded once, so `%2F` inside a capture is data. Every path also answers below
-/// `/api/v1`.
+/// Literals are compared with the raw path, without decoding, resolving `.` or `..`, or merging slashes, so a
+/// path can't mean one route here and another to a proxy. Captures are then decoded once, so `%2F` inside a
+/// capture is data. Every path is also served under `/api/v1`.
 public struct Router<Handler: Sendable>: Sendable {
     /// The table, in the order given.
     public let routes: [Route<Handler>]
     private let table: PathTable
 
-    /// Prepares the table. Stops the process if a pattern is malformed or a method is routed twice.
+    /// Builds the router. Traps if a pattern is malformed or a method is routed twice.
     public init(_ routes: [Route<Handler>]) {
         self.routes = routes
         table = PathTable(routes.map { ($0.method, $0.pattern) })
     }
 
-    /// Finds where a request with this method and raw path leads.
+    /// Finds the route for a method and raw path.
     public func match(_ method: Method, _ path: [UInt8]) -> RouteMatch<Handler> {
         switch table.match(method, path) {
         case .found(let place, let captures): .found(routes[place], captures)

@@ -1,14 +1,14 @@
-/// Why a JSON text was refused, and where.
+/// A JSON parse error and its position.
 public struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What is wrong, in plain words.
+    /// The kind of error. The raw value is its message.
     public enum Reason: String, Sendable {
         /// The text ends inside a value.
         case unexpectedEnd = "the text ends too early"
-        /// There is more after the value.
-        case trailingBytes = "there is more after the value"
+        /// Data follows the value.
+        case trailingBytes = "unexpected data after the value"
         /// A byte that no value begins with.
         case expectedValue = "a value is expected"
-        /// No member name where there must be one.
+        /// A member name is missing.
         case expectedName = "a member name in double quotes is expected"
         /// No colon after a name.
         case expectedColon = "a colon is expected"
@@ -16,11 +16,11 @@ public struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
         case expectedCommaOrBrace = "a comma or } is expected"
         /// Neither a comma nor the end of an array.
         case expectedCommaOrBracket = "a comma or ] is expected"
-        /// A number against the grammar, as in `01`, `1.` or `+1`.
+        /// A number that violates the grammar, such as `01`, `1.` or `+1`.
         case malformedNumber = "the number is malformed"
         /// A number beyond its type's range.
         case numberOutOfRange = "the number is out of range"
-        /// A number with a fraction or an exponent where a whole one is expected.
+        /// A number with a fraction or an exponent where an integer is expected.
         case notAnInteger = "a whole number without fraction or exponent is expected"
         /// A control character in a string, not escaped.
         case controlCharacter = "a control character in a string must be escaped"
@@ -32,9 +32,9 @@ public struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
         case invalidUTF8 = "the text is not valid UTF-8"
         /// Text in UTF-16.
         case utf16 = "the text is in UTF-16; send it in UTF-8"
-        /// A name that the object has already.
+        /// A duplicate member name.
         case duplicateName = "the member name occurs twice"
-        /// More than 64 objects and arrays within each other.
+        /// Objects and arrays are nested more than 64 levels deep.
         case tooDeep = "objects and arrays are nested more than 64 deep"
         /// Another type where an object is expected.
         case expectedObject = "an object is expected"
@@ -44,17 +44,17 @@ public struct JSONError: Error, Equatable, Sendable, CustomStringConvertible {
         case expectedString = "a string is expected"
         /// Another type where a number is expected.
         case expectedNumber = "a number is expected"
-        /// Another type where a truth value is expected.
+        /// Another type where a Boolean is expected.
         case expectedBool = "true or false is expected"
         /// Text that is not padded base 64.
         case malformedBase64 = "padded base 64 is expected"
     }
 
     package let reason: Reason
-    /// Bytes from the beginning of the text.
+    /// The byte offset in the text.
     public let offset: Int
 
-    /// An error at a place.
+    /// Creates an error at a byte offset.
     public init(_ reason: Reason, at offset: Int) {
         self.reason = reason
         self.offset = offset

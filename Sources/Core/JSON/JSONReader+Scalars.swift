@@ -9,14 +9,14 @@ extension JSONReader {
         return text(of: try scanString())
     }
 
-    /// Reads a string as the bytes of its UTF-8 form, without making text of it.
+    /// Reads a string as UTF-8 bytes, without creating a `String`.
     public mutating func bytes() throws(JSONError) -> [UInt8] {
         guard try peek() == .string else { throw JSONError(.expectedString, at: place) }
         let token = try scanString()
         return token.hasEscapes ? unescaped(token.range) : Array(text[token.range])
     }
 
-    /// Reads a string of padded base 64 as the bytes that it stands for.
+    /// Reads and decodes a string of padded base 64.
     public mutating func base64() throws(JSONError) -> [UInt8] {
         guard try peek() == .string else { throw JSONError(.expectedString, at: place) }
         let start = place
@@ -27,7 +27,7 @@ extension JSONReader {
         return decoded
     }
 
-    /// Reads a whole number from -2^63 to 2^63 - 1, exactly. `1.5` and `1e2` are refused.
+    /// Reads an integer from -2^63 to 2^63 - 1, exactly. `1.5` and `1e2` are rejected.
     public mutating func int64() throws(JSONError) -> Int64 {
         let token = try wholeNumber()
         guard let magnitude = magnitude(token.digits) else {
@@ -45,7 +45,7 @@ extension JSONReader {
         return number
     }
 
-    /// Reads a whole number from 0 to 2^64 - 1, exactly. `1.5` and `1e2` are refused; `-0` is 0.
+    /// Reads an integer from 0 to 2^64 - 1, exactly. `1.5` and `1e2` are rejected; `-0` is 0.
     public mutating func uint64() throws(JSONError) -> UInt64 {
         let token = try wholeNumber()
         guard let magnitude = magnitude(token.digits), !token.isNegative || magnitude == 0 else {
@@ -54,13 +54,13 @@ extension JSONReader {
         return magnitude
     }
 
-    /// Reads any number as the nearest double; beyond the range of doubles it is refused.
+    /// Reads any number as the nearest double. Numbers outside the range of `Double` are rejected.
     public mutating func double() throws(JSONError) -> Double {
         guard try peek() == .number else { throw JSONError(.expectedNumber, at: place) }
         return try double(of: try scanNumber())
     }
 
-    /// Reads a truth value.
+    /// Reads a Boolean.
     public mutating func bool() throws(JSONError) -> Bool {
         guard try peek() == .bool else { throw JSONError(.expectedBool, at: place) }
         let isTrue = text[place] == UInt8(ascii: "t")
@@ -68,14 +68,14 @@ extension JSONReader {
         return isTrue
     }
 
-    /// Passes over `null` if that is what comes next; false: another value comes next.
+    /// Consumes `null` if it is the next value, and returns whether it was.
     public mutating func null() throws(JSONError) -> Bool {
         guard try peek() == .null else { return false }
         try literal("null")
         return true
     }
 
-    /// Reads a value of any kind as it was sent, without white space around it.
+    /// Reads the raw text of any value, without surrounding white space.
     public mutating func raw() throws(JSONError) -> [UInt8] {
         _ = try peek()
         let start = place
@@ -97,13 +97,13 @@ extension JSONReader {
 // MARK: - Strings
 
 extension JSONReader {
-    /// A string between its quotes, checked.
+    /// The validated contents of a string, between its quotes.
     struct StringToken {
         var range: Range<Int>
         var hasEscapes: Bool
     }
 
-    /// Checks the string whose opening quote is at `place`, and passes over it.
+    /// Validates and consumes the string whose opening quote is at `position`.
     mutating func scanString() throws(JSONError) -> StringToken {
         let token = try JSONReader.scanString(text.span, at: place)
         place = token.range.upperBound + 1
@@ -154,7 +154,7 @@ extension JSONReader {
         }
     }
 
-    /// The code unit of `\uXXXX` at `place`.
+    /// Returns the code unit of the `\uXXXX` escape at `position`.
     private static func codeUnit(_ bytes: Span<UInt8>, at place: Int) -> UInt16? {
         guard bytes.count - place >= 6, bytes[place] == UInt8(ascii: "\\"),
             bytes[place + 1] == UInt8(ascii: "u")
@@ -173,7 +173,7 @@ extension JSONReader {
             : String(decoding: text[token.range], as: UTF8.self)
     }
 
-    /// The bytes that a checked string stands for.
+    /// Unescapes a validated string.
     private func unescaped(_ range: Range<Int>) -> [UInt8] {
         var result: [UInt8] = []
         result.reserveCapacity(range.count)
@@ -200,7 +200,7 @@ extension JSONReader {
         return result
     }
 
-    /// Appends the character of the checked escape at `place`, and says where it ends.
+    /// Appends the character of the validated escape at `position`, and returns the escape's end.
     private func appendUnicode(at place: Int, to result: inout [UInt8]) -> Int {
         let bytes = text.span
         var value = UInt32(JSONReader.codeUnit(bytes, at: place) ?? 0xfffd)
@@ -229,7 +229,7 @@ extension JSONReader {
         var digits: Range<Int>
     }
 
-    /// Checks the number at `place`, and passes over it.
+    /// Validates and consumes the number at `position`.
     mutating func scanNumber() throws(JSONError) -> NumberToken {
         let start = place
         var index = place
@@ -267,7 +267,7 @@ extension JSONReader {
     private mutating func wholeNumber() throws(JSONError) -> NumberToken {
         guard try peek() == .number else { throw JSONError(.expectedNumber, at: place) }
         let token = try scanNumber()
-        // Languages with one kind of numbers write 2 as 2.0.
+        // Languages with a single number type may write 2 as 2.0.
         let fraction = text[token.digits.upperBound..<token.end].dropFirst()
         guard fraction.allSatisfy({ $0 == UInt8(ascii: "0") }) else {
             throw JSONError(.notAnInteger, at: token.start)
@@ -292,7 +292,7 @@ extension JSONReader {
         return number
     }
 
-    /// Whole numbers stay exact, and are refused beyond 64 bits; all others become doubles.
+    /// Reads a number. Integers stay exact and are rejected beyond 64 bits; other numbers become doubles.
     mutating func number() throws(JSONError) -> JSONValue {
         let token = try scanNumber()
         guard token.isWhole else { return .double(try double(of: token)) }

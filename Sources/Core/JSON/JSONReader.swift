@@ -1,4 +1,4 @@
-/// Reads a JSON text (RFC 8259) member by member, without a tree in between.
+/// A pull parser for JSON (RFC 8259) that builds no tree.
 ///
 ///     var reader = try JSONReader(body)
 ///     try reader.beginObject()
@@ -11,33 +11,33 @@
 ///     }
 ///     try reader.finish()
 ///
-/// It is strict: see the module's documentation for what is refused. Every value must be read or skipped
-/// before the next name or element is asked for. No input stops the process; a wrong order of calls may.
+/// It is strict: the module's documentation lists the input that it rejects. Read or skip each value before
+/// requesting the next name or element. No input causes a trap, but calls in the wrong order may.
 public struct JSONReader: Sendable {
-    /// What kind of value comes next.
+    /// The kind of a JSON value.
     public enum Kind: Sendable {
         /// The kinds of RFC 8259, section 3.
         case object, array, string, number, bool, null
     }
 
-    /// How many objects and arrays may be nested.
+    /// The maximum nesting depth of objects and arrays.
     public static let depthLimit = 64
 
     let text: [UInt8]
     var place = 0
     var names = MemberNames()
     var depth = 0
-    /// One bit for each open object or array, the outermost lowest: whether it is an object.
+    /// One bit per open container, outermost lowest: whether it is an object.
     private var objects: UInt64 = 0
-    /// Likewise: whether it has had a member or an element.
+    /// One bit per open container: whether a member or element has been read.
     private var filled: UInt64 = 0
 
-    /// Reads `text` from its beginning. A byte order mark, as editors on Windows write it, is passed over
-    /// (RFC 8259, section 8.1, allows that). Throws if the text is in UTF-16.
+    /// Creates a reader for `text`. A byte order mark, which Windows editors write, is skipped (RFC 8259,
+    /// section 8.1). Throws if the text is UTF-16.
     public init(_ text: [UInt8]) throws(JSONError) {
         self.text = text
         if text.starts(with: [0xef, 0xbb, 0xbf]) { place = 3 }
-        // Every JSON text begins with ASCII, of which each second byte is zero there.
+        // Every JSON text begins with an ASCII character, which has one zero byte in UTF-16.
         if text.starts(with: [0xff, 0xfe]) || text.starts(with: [0xfe, 0xff])
             || text.count > 1 && (text[0] == 0) != (text[1] == 0)
         {
@@ -45,14 +45,13 @@ public struct JSONReader: Sendable {
         }
     }
 
-    /// Reads `text` from its beginning; offsets in errors count from there.
+    /// Creates a reader for `text`. Offsets in errors are relative to the start of the slice.
     public init(_ text: ArraySlice<UInt8>) throws(JSONError) { try self.init(Array(text)) }
 
-    /// Where the reader is, in bytes from the beginning of the text: after a name or value that was read; the
-    /// place to tell for an error of the caller's.
+    /// The byte offset after the last name or value read. Callers can report it in their own errors.
     public var offset: Int { place }
 
-    /// What kind of value comes next. Consumes white space only.
+    /// Returns the kind of the next value, consuming only white space.
     public mutating func peek() throws(JSONError) -> Kind {
         switch try nextByte() {
         case UInt8(ascii: "{"): return .object
@@ -74,7 +73,7 @@ public struct JSONReader: Sendable {
         names.open()
     }
 
-    /// The next member's name, whose value comes next; nil: the object is over and left.
+    /// Returns the next member's name, or consumes the closing brace and returns nil.
     public mutating func nextName() throws(JSONError) -> String? {
         assert(depth > 0 && objects >> UInt64(depth - 1) & 1 == 1, "not in an object")
         var byte = try nextByte()
@@ -104,7 +103,7 @@ public struct JSONReader: Sendable {
         try open(isObject: false)
     }
 
-    /// Whether the array has another element, which comes next; false: the array is over and left.
+    /// Returns true if another element follows, or consumes the closing bracket and returns false.
     public mutating func nextElement() throws(JSONError) -> Bool {
         assert(depth > 0 && objects >> UInt64(depth - 1) & 1 == 0, "not in an array")
         let byte = try nextByte()
@@ -121,7 +120,7 @@ public struct JSONReader: Sendable {
         return true
     }
 
-    /// Demands that nothing but white space follows.
+    /// Throws unless only white space remains.
     public mutating func finish() throws(JSONError) {
         skipBlanks()
         if place < text.count { throw JSONError(.trailingBytes, at: place) }
@@ -129,7 +128,7 @@ public struct JSONReader: Sendable {
 
     // MARK: Any value
 
-    /// Passes over a value, whatever it is, and checks it like any other, but for the range of numbers.
+    /// Skips any value. It is fully validated, except for the range of numbers.
     public mutating func skip() throws(JSONError) {
         let outside = depth
         repeat {
@@ -171,7 +170,7 @@ public struct JSONReader: Sendable {
         }
     }
 
-    // MARK: Places
+    // MARK: Scanning
 
     mutating func skipBlanks() {
         while place < text.count {

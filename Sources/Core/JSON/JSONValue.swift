@@ -1,50 +1,50 @@
-/// A JSON value as a tree, for places where speed does not matter.
+/// A JSON value as a tree, for code where speed does not matter.
 public enum JSONValue: Sendable, Equatable {
     /// Members in their order; names are unique.
     case object([Member])
     /// Elements in their order.
     case array([JSONValue])
-    /// Text.
+    /// A string.
     case string(String)
-    /// A whole number, written without fraction or exponent.
+    /// An integer, written without fraction or exponent.
     case integer(Int64)
-    /// A whole number above `Int64.max`.
+    /// An integer above `Int64.max`.
     case unsigned(UInt64)
     /// Any other number.
     case double(Double)
-    /// A truth value.
+    /// A Boolean.
     case bool(Bool)
-    /// Nothing.
+    /// The `null` literal.
     case null
 
     /// A member of an object.
     public struct Member: Sendable, Equatable {
-        /// Unique in its object.
+        /// The name, which is unique within its object.
         public var name: String
-        /// What the name stands for.
+        /// The member's value.
         public var value: JSONValue
-        /// A member.
+        /// Creates a member.
         public init(_ name: String, _ value: JSONValue) {
             self.name = name
             self.value = value
         }
     }
 
-    /// Reads a text that is one value and nothing else.
+    /// Parses a text that contains exactly one value.
     public init(parsing text: [UInt8]) throws(JSONError) {
         var reader = try JSONReader(text)
         self = try reader.value()
         try reader.finish()
     }
 
-    /// Reads a text that is one value and nothing else.
+    /// Parses a text that contains exactly one value.
     public init(parsing text: ArraySlice<UInt8>) throws(JSONError) {
         var reader = try JSONReader(text)
         self = try reader.value()
         try reader.finish()
     }
 
-    /// Reads a text that is one value and nothing else.
+    /// Parses a text that contains exactly one value.
     public init(parsing text: String) throws(JSONError) { try self.init(parsing: Array(text.utf8)) }
 
     /// The value of the member with this name; nil if there is none or this is not an object.
@@ -53,7 +53,7 @@ public enum JSONValue: Sendable, Equatable {
         return members.first { $0.name.utf8.elementsEqual(name.utf8) }?.value
     }
 
-    /// The element at this place; nil if there is none or this is not an array.
+    /// The element at this index; nil if there is none or this is not an array.
     public subscript(place: Int) -> JSONValue? {
         guard case .array(let elements) = self, elements.indices.contains(place) else { return nil }
         return elements[place]
@@ -65,15 +65,15 @@ public enum JSONValue: Sendable, Equatable {
     public var elements: [JSONValue]? { if case .array(let elements) = self { elements } else { nil } }
     /// The text, or nil if this is not a string.
     public var string: String? { if case .string(let text) = self { text } else { nil } }
-    /// The truth value, or nil if this is none.
+    /// The Boolean, or nil if this is not one.
     public var bool: Bool? { if case .bool(let value) = self { value } else { nil } }
     /// Whether this is null.
     public var isNull: Bool { self == .null }
 
-    /// The whole number if it is one from -2^63 to 2^63 - 1.
+    /// The value, if it is an integer from -2^63 to 2^63 - 1.
     public var integer: Int64? { if case .integer(let number) = self { number } else { nil } }
 
-    /// The whole number if it is one from 0 to 2^64 - 1.
+    /// The value, if it is an integer from 0 to 2^64 - 1.
     public var unsigned: UInt64? {
         switch self {
         case .integer(let number): UInt64(exactly: number)
@@ -92,7 +92,7 @@ public enum JSONValue: Sendable, Equatable {
         }
     }
 
-    /// The text form, without a line end.
+    /// Returns the JSON text, without a trailing newline.
     public func serialized(pretty: Bool = false) -> [UInt8] {
         var writer = JSONWriter(pretty: pretty)
         writer.value(self)

@@ -1,6 +1,6 @@
 public import Primitives
 
-/// Writes a JSON text (RFC 8259) into a buffer; commas and, if wished, indentation come by themselves.
+/// Writes JSON (RFC 8259) into a buffer, inserting commas and optional indentation.
 ///
 ///     var writer = JSONWriter()
 ///     writer.beginObject()
@@ -8,32 +8,31 @@ public import Primitives
 ///     writer.bytesField("value", item.value)
 ///     writer.endObject()
 ///
-/// That every object and array is ended, and that names stand in objects only and once, is the caller's
-/// business. Instants and durations are the caller's too.
+/// The caller must close every object and array, write names only in objects and keep them unique, and format
+/// times and durations itself.
 public struct JSONWriter: Sendable {
-    /// What was written so far.
+    /// The bytes written so far.
     public private(set) var bytes: [UInt8]
     private let isPretty: Bool
     private var depth = 0
-    /// One bit for each open object or array, the outermost lowest: whether it has had a member or an
-    /// element.
+    /// One bit per open container, outermost lowest: whether a member or element has been written.
     private var filled: UInt64 = 0
     private var isAfterName = false
 
-    /// Starts with an empty buffer that has room for `capacity` bytes; `pretty` indents by two spaces.
+    /// Creates a writer with `capacity` bytes reserved. `pretty` indents by two spaces.
     public init(pretty: Bool = false, capacity: Int = 256) {
         bytes = []
         bytes.reserveCapacity(capacity)
         isPretty = pretty
     }
 
-    /// Goes on after what `bytes` holds.
+    /// Creates a writer that appends to `bytes`.
     public init(continuing bytes: consuming [UInt8], pretty: Bool = false) {
         self.bytes = bytes
         isPretty = pretty
     }
 
-    /// Takes the buffer out and leaves an empty one.
+    /// Returns the buffer and leaves the writer empty.
     public mutating func take() -> [UInt8] {
         defer { bytes = [] }
         return bytes
@@ -41,16 +40,16 @@ public struct JSONWriter: Sendable {
 
     // MARK: Structure
 
-    /// Enters an object.
+    /// Opens an object.
     public mutating func beginObject() { open(UInt8(ascii: "{")) }
-    /// Leaves an object.
+    /// Closes an object.
     public mutating func endObject() { close(UInt8(ascii: "}")) }
-    /// Enters an array.
+    /// Opens an array.
     public mutating func beginArray() { open(UInt8(ascii: "[")) }
-    /// Leaves an array.
+    /// Closes an array.
     public mutating func endArray() { close(UInt8(ascii: "]")) }
 
-    /// The name of the member whose value comes next.
+    /// Writes a member's name. Its value must follow.
     public mutating func name(_ name: String) {
         separate()
         append(escaping: name.utf8.span)
@@ -59,25 +58,25 @@ public struct JSONWriter: Sendable {
         isAfterName = true
     }
 
-    /// Ends a line, between the documents of a stream or after the only one.
+    /// Writes a newline, which ends a document.
     public mutating func lineEnd() { bytes.append(UInt8(ascii: "\n")) }
 
     // MARK: Values
 
-    /// A string.
+    /// Writes a string.
     public mutating func string(_ text: String) {
         separate()
         append(escaping: text.utf8.span)
     }
 
-    /// A string from bytes that are known to be UTF-8. Stops the process if they are not.
+    /// Writes a string from UTF-8 bytes. Traps if they are invalid.
     public mutating func string(utf8 text: ArraySlice<UInt8>) {
-        precondition(isUTF8(text.span), "bytes that are not UTF-8 as a JSON string")
+        precondition(isUTF8(text.span), "a JSON string must be valid UTF-8")
         separate()
         append(escaping: text.span)
     }
 
-    /// A string of padded base 64.
+    /// Writes bytes as a string of padded base 64.
     public mutating func base64(_ data: ArraySlice<UInt8>) {
         separate()
         bytes.append(UInt8(ascii: "\""))
@@ -85,58 +84,58 @@ public struct JSONWriter: Sendable {
         bytes.append(UInt8(ascii: "\""))
     }
 
-    /// A whole number.
+    /// Writes an integer.
     public mutating func number(_ number: Int) {
         separate()
         appendDecimal(UInt64(number.magnitude), isNegative: number < 0)
     }
 
-    /// A whole number.
+    /// Writes an integer.
     public mutating func number(_ number: Int64) {
         separate()
         appendDecimal(number.magnitude, isNegative: number < 0)
     }
 
-    /// A whole number.
+    /// Writes an integer.
     public mutating func number(_ number: UInt64) {
         separate()
         appendDecimal(number, isNegative: false)
     }
 
-    /// A whole number of any other type.
+    /// Writes an integer of any other type.
     public mutating func number(_ number: some FixedWidthInteger) {
         separate()
         appendDecimal(UInt64(number.magnitude), isNegative: number < 0)
     }
 
-    /// A counter.
+    /// Writes a counter.
     public mutating func number(_ counter: some Counter) { number(counter.rawValue) }
 
-    /// A number in its shortest exact form; `null` if it is not finite, which JSON cannot say.
+    /// Writes a number in its shortest exact form, or `null` if it is not finite, which JSON can't represent.
     public mutating func number(_ number: Double) {
         separate()
         bytes.append(contentsOf: number.isFinite ? "\(number)".utf8 : "null".utf8)
     }
 
-    /// A truth value.
+    /// Writes a Boolean.
     public mutating func bool(_ value: Bool) {
         separate()
         bytes.append(contentsOf: value ? "true".utf8 : "false".utf8)
     }
 
-    /// Nothing.
+    /// Writes `null`.
     public mutating func null() {
         separate()
         bytes.append(contentsOf: "null".utf8)
     }
 
-    /// A value that is JSON text already.
+    /// Writes a value that is already JSON text.
     public mutating func raw(_ json: some Collection<UInt8>) {
         separate()
         bytes.append(contentsOf: json)
     }
 
-    /// A whole tree.
+    /// Writes a ``JSONValue``.
     public mutating func value(_ value: JSONValue) {
         switch value {
         case .object(let members):
@@ -161,53 +160,53 @@ public struct JSONWriter: Sendable {
 
     // MARK: Members
 
-    /// A member with a string.
+    /// Writes a string member.
     public mutating func field(_ name: String, _ text: String) {
         self.name(name)
         string(text)
     }
 
-    /// A member with a whole number.
+    /// Writes an integer member.
     public mutating func field(_ name: String, _ number: Int) {
         self.name(name)
         self.number(number)
     }
 
-    /// A member with a whole number.
+    /// Writes an integer member.
     public mutating func field(_ name: String, _ number: Int64) {
         self.name(name)
         self.number(number)
     }
 
-    /// A member with a whole number.
+    /// Writes an integer member.
     public mutating func field(_ name: String, _ number: UInt64) {
         self.name(name)
         self.number(number)
     }
 
-    /// A member with a whole number of any other type.
+    /// Writes an integer member of any other type.
     public mutating func field(_ name: String, _ number: some FixedWidthInteger) {
         self.name(name)
         self.number(number)
     }
 
-    /// A member with a counter.
+    /// Writes a counter member.
     public mutating func field(_ name: String, _ counter: some Counter) { field(name, counter.rawValue) }
 
-    /// A member with a number.
+    /// Writes a floating-point member.
     public mutating func field(_ name: String, _ number: Double) {
         self.name(name)
         self.number(number)
     }
 
-    /// A member with a truth value.
+    /// Writes a Boolean member.
     public mutating func field(_ name: String, _ value: Bool) {
         self.name(name)
         bool(value)
     }
 
-    /// A member with bytes: `"name":"…"` if they are UTF-8, otherwise `"name_b64":"…"`, so that a client that
-    /// does not know the second form fails loudly.
+    /// Writes bytes as `"name":"…"` if they are valid UTF-8, and otherwise as `"name_b64":"…"`, so that a
+    /// client unaware of base 64 fails visibly.
     public mutating func bytesField(_ name: String, _ data: ArraySlice<UInt8>) {
         if isUTF8(data.span) {
             self.name(name)
@@ -219,7 +218,7 @@ public struct JSONWriter: Sendable {
         }
     }
 
-    /// A member with bytes, as text or base 64.
+    /// Writes bytes as a text or base 64 member.
     public mutating func bytesField(_ name: String, _ data: [UInt8]) { bytesField(name, data[...]) }
 }
 
@@ -235,13 +234,13 @@ extension JSONWriter {
     }
 
     private mutating func close(_ bracket: UInt8) {
-        precondition(depth > 0 && !isAfterName, "nothing to end here")
+        precondition(depth > 0 && !isAfterName, "no object or array can be closed here")
         depth -= 1
         if isPretty, filled >> UInt64(depth) & 1 == 1 { indent() }
         bytes.append(bracket)
     }
 
-    /// What stands before a name or a value.
+    /// Writes the comma and indentation before a name or value.
     private mutating func separate() {
         if isAfterName {
             isAfterName = false
@@ -264,7 +263,7 @@ extension JSONWriter {
         var place = 0
         while place < text.count {
             let count = plainPrefix(text, from: place)
-            // Safe: the pointer is used only while it is lent.
+            // Safe: the pointer does not escape the closure.
             unsafe text.extracting(place..<place + count).withUnsafeBufferPointer {
                 unsafe bytes.append(contentsOf: $0)
             }

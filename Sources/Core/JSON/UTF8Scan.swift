@@ -1,19 +1,19 @@
-// Looking over bytes eight at a time: what strings cost, both ways, is mostly this.
+// Scans bytes eight at a time. This dominates the cost of reading and writing strings.
 
-/// How many bytes from `start` on are plain: printable ASCII but `"` and `\`, so that they stand for
-/// themselves in a JSON string.
+/// Returns the number of bytes from `start` that need no escaping in a JSON string: printable ASCII except
+/// `"` and `\`.
 func plainPrefix(_ bytes: Span<UInt8>, from start: Int) -> Int {
     let raw = unsafe bytes.bytes
     var place = start
     while place + 8 <= bytes.count {
-        // Safe: the eight bytes lie inside the span, and any bits are a number.
+        // Safe: the eight bytes are inside the span, and every bit pattern is a valid `UInt64`.
         let word = unsafe raw.unsafeLoadUnaligned(fromByteOffset: place, as: UInt64.self).littleEndian
         let quotes = word ^ 0x2222_2222_2222_2222
         let escapes = word ^ 0x5c5c_5c5c_5c5c_5c5c
         let control = word &- 0x2020_2020_2020_2020
         let special =
             (control & ~word | (quotes &- ones) & ~quotes | (escapes &- ones) & ~escapes | word) & ones << 7
-        // The lowest bit is exact; bits above it may be borrowed from below.
+        // The lowest set bit is exact; higher ones may be caused by a borrow.
         if special != 0 { return place + special.trailingZeroBitCount / 8 - start }
         place += 8
     }
@@ -27,8 +27,8 @@ private func isPlain(_ byte: UInt8) -> Bool {
     byte >= 0x20 && byte < 0x80 && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
 }
 
-/// The length of the well-formed UTF-8 sequence of a character beyond ASCII at `place` (Unicode, table 3-7),
-/// or nil: no overlong forms, no surrogates, nothing above U+10FFFF.
+/// Returns the length of the multibyte UTF-8 sequence at `position` (Unicode, table 3-7), or nil if it is
+/// malformed, overlong, a surrogate or above U+10FFFF.
 func sequenceLength(_ bytes: Span<UInt8>, at place: Int) -> Int? {
     let length: Int
     var second: ClosedRange<UInt8> = 0x80...0xbf

@@ -1,46 +1,47 @@
-// Broadcast over perfect links, as a value that says what to send to whom and what to deliver.
+// Broadcast over perfect links, as a state machine that outputs messages to send and to deliver.
 
 public import Primitives
 
-/// One node's part in all broadcasts.
+/// One node's state for all kinds of broadcast.
 ///
-/// Whoever owns it sends what it says over perfect links (``LinkRung/perfect``), each with its own kind, and
-/// hands it what comes over them. The promises hold as far as the links': while a message is not given up by
-/// them, and with a process that restarted counted as one that ended.
+/// The owner sends the emitted messages over perfect links (``DeliveryGuarantee/perfect``) under a message
+/// kind of their own, and passes in the messages that arrive. The guarantees hold only as long as the links
+/// do not expire a message, and a restarted process counts as crashed.
 public struct Broadcast: Sendable {
-    /// What is to be done.
+    /// An action for the owner to perform.
     public enum Effect: Equatable, Sendable {
-        /// Send this over the perfect link to that peer.
+        /// Send these bytes to the peer over a perfect link.
         case send(to: NodeID, bytes: [UInt8])
-        /// Take a message.
+        /// Deliver a message to the application.
         case deliver(BroadcastMessage)
     }
 
-    /// A uniform message that not all are known to have.
+    /// A uniform message that some nodes may not have yet.
     private struct Pending {
         var bytes: [UInt8]
         var holders: Set<NodeID>
         var isDelivered = false
     }
 
-    /// The node, and its process.
+    /// This node's ID and process number.
     public let own: NodeID, process: UInt64
-    /// How it goes about it.
+    /// The settings.
     public let options: BroadcastOptions
-    /// The other nodes, by number. They may come and go.
+    /// The other nodes, ordered by ID. The list may change at any time.
     public var peers: [NodeID]
 
     private var tally = BroadcastCounters()
     private var numbers = [UInt64](repeating: 0, count: BroadcastKind.allCases.count + 1)
     private var seen = SeenMessages()
     private var pending: [BroadcastID: Pending] = [:]
-    /// Delivered messages of ``pending``, oldest first; those that are forgotten already are passed over.
+    /// The delivered messages in ``pending``, oldest first. Entries that were already removed there are
+    /// skipped.
     private var settled = FIFO<BroadcastID>()
     private var causal: CausalDelivery
 
-    /// Begins with nothing sent and nothing seen.
+    /// Creates the initial state.
     ///
-    /// - Parameter process: Greater for every process that this node runs; not 0.
+    /// - Parameter process: Must be nonzero, and increase with every restart of this node.
     public init(
         own: NodeID, process: UInt64, peers: [NodeID], options: BroadcastOptions = BroadcastOptions()
     ) {
@@ -55,7 +56,7 @@ public struct Broadcast: Sendable {
     /// When ``wake(at:into:)`` must be called.
     public var deadline: Instant { causal.deadline }
 
-    /// What happened so far.
+    /// The counters since startup.
     public var counters: BroadcastCounters {
         var counters = tally
         counters.late += causal.late
@@ -63,12 +64,12 @@ public struct Broadcast: Sendable {
         return counters
     }
 
-    /// Uniform messages that are remembered, and causal ones that wait.
+    /// The number of pending uniform messages, and of causal messages held back.
     public var load: (pending: Int, held: Int) { (pending.count, causal.heldCount) }
 
-    /// Sends a message to all nodes, this one among them.
+    /// Broadcasts a message to all nodes, including this one.
     ///
-    /// - Throws: A refusal; nothing has changed then.
+    /// - Throws: ``BroadcastRejection``. The state is then unchanged.
     public mutating func broadcast(
         _ bytes: [UInt8], _ kind: BroadcastKind, at now: Instant, into effects: inout [Effect]
     ) throws(BroadcastRefusal) -> BroadcastID {
@@ -95,7 +96,7 @@ public struct Broadcast: Sendable {
         return id
     }
 
-    /// Takes what came over the perfect link of a peer's. What is malformed is counted and changes nothing.
+    /// Handles a message from a peer's perfect link. Malformed messages are counted and ignored.
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -106,7 +107,7 @@ public struct Broadcast: Sendable {
             tally.malformed += 1
             return
         }
-        // Its own, come back: news only as a sign that the peer has it.
+        // A relayed copy of this node's own message only shows that the peer has it.
         if message.id.origin == own {
             return message.id.kind == .uniform ? confirm(message.id, by: peer, into: &effects) : ()
         }
@@ -119,14 +120,14 @@ public struct Broadcast: Sendable {
         }
     }
 
-    /// Does what is due.
+    /// Delivers the causal messages whose wait has timed out.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
         var ready: [CausalDelivery.Message] = []
         causal.wake(at: now, into: &ready)
         for message in ready { deliver(message, into: &effects) }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private mutating func take(
         _ message: CausalDelivery.Message, _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant,
@@ -141,7 +142,7 @@ public struct Broadcast: Sendable {
         case .causal:
             relay(payload, except: [id.origin, peer], into: &effects)
             var (message, ready) = (message, [CausalDelivery.Message]())
-            // Whoever is no member here is not waited for, and takes no memory.
+            // Drop dependencies on non-members, so that they neither block delivery nor use memory.
             message.vector.removeAll { $0.node != own && !peers.contains($0.node) }
             causal.receive(message, at: now, into: &ready)
             for message in ready { deliver(message, into: &effects) }
@@ -150,7 +151,7 @@ public struct Broadcast: Sendable {
                 tally.overflows += 1
                 return
             }
-            // Who relays it says with that that it has it: so to all, also to who sent it.
+            // A relay also acknowledges the message, so send it to all peers, including the sender.
             relay(payload, except: [], into: &effects)
             pending[id] = Pending(bytes: message.bytes, holders: [own, peer])
             settle(id, into: &effects)
@@ -171,13 +172,13 @@ public struct Broadcast: Sendable {
         effects.append(.deliver(BroadcastMessage(id: message.id, bytes: message.bytes)))
     }
 
-    /// A peer has a uniform message.
+    /// Records that a peer has a uniform message.
     private mutating func confirm(_ id: BroadcastID, by peer: NodeID, into effects: inout [Effect]) {
         guard pending[id]?.holders.insert(peer).inserted == true else { return }
         settle(id, into: &effects)
     }
 
-    /// Delivers a uniform message that a majority has, and forgets one that all have.
+    /// Delivers a uniform message once a majority has it, and drops it once all nodes have it.
     private mutating func settle(_ id: BroadcastID, into effects: inout [Effect]) {
         guard let entry = pending[id] else { return }
         let everyone = peers.count + 1
@@ -192,7 +193,7 @@ public struct Broadcast: Sendable {
         if entry.holders.count == everyone { pending[id] = nil }
     }
 
-    /// Forgets the oldest delivered message if there is no room; false if none is delivered.
+    /// Evicts the oldest delivered messages while the table is full. Returns false if none can be evicted.
     private mutating func makeRoom() -> Bool {
         while pending.count >= options.mostPending || settled.count > 2 * options.mostPending {
             guard let oldest = settled.next() else { return false }

@@ -1,9 +1,9 @@
-// A broadcast message by byte. The layout is in this target's documentation.
+// The binary encoding of a broadcast message. The layout is described in this target's documentation.
 
 internal import Primitives
 
 extension CausalDelivery.Message {
-    /// No number reaches this: so nothing that is reckoned with them overflows.
+    /// The exclusive upper bound on sequence numbers, which prevents arithmetic overflow.
     private static let bound: UInt64 = 1 << 62
 
     func encode() -> [UInt8] {

@@ -1,33 +1,33 @@
-// Broadcast as local states, steps and messages.
+// The states, transitions and messages of broadcast.
 
 public import Primitives
 
-/// How a message to all stands on a node.
+/// The state of a broadcast message on a node.
 public enum BroadcastState: String, SpecifiedState {
-    /// It has not come.
+    /// The message has not arrived.
     case unknown
-    /// It is here, but must not be delivered yet.
+    /// The message has arrived, but can't be delivered yet.
     case waiting
-    /// It was delivered.
+    /// The message was delivered.
     case delivered
-    /// It will not be delivered any more.
+    /// The message will never be delivered.
     case skipped
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .unknown: "it has not come"
-        case .waiting: "it is here and was relayed, but must not be delivered yet"
-        case .delivered: "it was delivered, once"
-        case .skipped: "it came too late, or found no room, and will not be delivered"
+        case .unknown: "the message has not arrived"
+        case .waiting: "the message has arrived and was relayed, but can't be delivered yet"
+        case .delivered: "the message was delivered exactly once"
+        case .skipped: "the message arrived too late or the buffer was full, so it will not be delivered"
         }
     }
 
-    /// Nobody has said it.
+    /// A message is initially unknown.
     public static var initial: BroadcastState { .unknown }
 }
 
-/// What changes how a message to all stands on a node.
+/// The causes of a change in ``BroadcastState``.
 public enum BroadcastCause: String, SpecifiedCause {
     case said
     case heard
@@ -38,22 +38,35 @@ public enum BroadcastCause: String, SpecifiedCause {
     case late
     case overflow
 
-    /// What has to be so.
+    /// The condition under which the transition happens.
     public var condition: String {
         switch self {
-        case .said: "a client says it on this node: best effort, reliable, causal, or uniform when alone"
+        case .said:
+            """
+            a client broadcasts it on this node: best-effort, reliable, causal, or uniform in a single-node \
+            cluster
+            """
         case .heard:
-            "it comes first over a perfect link, with nothing to wait for; all but best effort relay it"
-        case .held: "uniform: no majority is known to have it; causal: what its sender had delivered is not"
+            """
+            it first arrives over a perfect link and has nothing to wait for; all kinds except best-effort \
+            relay it
+            """
+        case .held:
+            "uniform: no majority is known to have it; causal: some of its predecessors are not delivered yet"
         case .majority: "uniform: a majority has it (Algorithm 3.5)"
-        case .predecessors: "causal: all that its sender had delivered is delivered here (Algorithm 3.13)"
-        case .patience: "causal: it waited too long, and what it waited for is given up"
-        case .late: "it was given up: others could not wait for it, or too many before it are missing"
-        case .overflow: "uniform: too many wait for a majority"
+        case .predecessors:
+            "causal: all messages that its sender had delivered are delivered here (Algorithm 3.13)"
+        case .patience: "causal: its wait timed out, and its missing predecessors are skipped"
+        case .late:
+            """
+            it was skipped, because later messages timed out waiting for it or too many earlier ones are \
+            missing
+            """
+        case .overflow: "uniform: too many messages are waiting for a majority"
         }
     }
 
-    /// From which states to which it leads.
+    /// The state transitions that this cause triggers.
     public var steps: [SpecifiedStep<BroadcastState>] {
         switch self {
         case .said, .heard: [.init(.unknown, .delivered)]
@@ -66,25 +79,25 @@ public enum BroadcastCause: String, SpecifiedCause {
 }
 
 extension BroadcastKind: SpecifiedMessage {
-    /// What it is called in requests and answers.
+    /// The name used in API requests and responses.
     public var name: String { self == .bestEffort ? "best_effort" : "\(self)" }
 
-    /// What is promised.
+    /// A description of the guarantee.
     public var meaning: String {
         switch self {
-        case .bestEffort: "if the sender lives, all that live deliver it"
-        case .reliable: "if any that lives delivers it, all that live do"
-        case .uniform: "if any delivers it, and be it just before its end, all that live do"
-        case .causal: "as reliable, and never before what its sender had delivered before sending it"
+        case .bestEffort: "if the sender does not crash, all live nodes deliver it"
+        case .reliable: "if any live node delivers it, all live nodes do"
+        case .uniform: "if any node delivers it, even one that then crashes, all live nodes do"
+        case .causal: "like reliable, and never delivered before the messages that its sender had delivered"
         }
     }
 }
 
 extension AlgorithmSpecification {
-    /// Messages to all.
+    /// The specification of broadcast.
     public static let broadcast = AlgorithmSpecification(
         "broadcast", title: "Broadcast over perfect links: best-effort, reliable, uniform, causal",
-        purpose: .dissemination, subject: "each message to all on this node (not told as transitions)",
+        purpose: .dissemination, subject: "each broadcast message on this node (not recorded as transitions)",
         source: "Cachin, Guerraoui and Rodrigues, Reliable and Secure Distributed Programming, 2011 (3)",
         causes: BroadcastCause.self, messages: BroadcastKind.self)
 }

@@ -1,29 +1,29 @@
-// The words of broadcast: what is promised, what may be refused, and how much was done.
+// The guarantees, errors, options and counters of broadcast.
 
 public import Primitives
 
-/// What a broadcast promises (Cachin, Guerraoui and Rodrigues, chapter 3). Total order goes through the log
-/// and is no matter of this target.
+/// The delivery guarantee of a broadcast (Cachin, Guerraoui and Rodrigues, chapter 3). Total order broadcast
+/// uses the Raft log and is not implemented in this target.
 public enum BroadcastKind: UInt8, Sendable, CaseIterable {
-    /// If the sender lives, all that live deliver it (Algorithm 3.1).
+    /// If the sender does not crash, all live nodes deliver the message (Algorithm 3.1).
     case bestEffort = 1
-    /// If any that lives delivers it, all that live do: each relays it once (Algorithm 3.3).
+    /// If any live node delivers the message, all live nodes do. Each node relays it once (Algorithm 3.3).
     case reliable = 2
-    /// If any delivers it, and be it just before its end, all that live do: nobody delivers before a majority
-    /// has it (Algorithm 3.5).
+    /// If any node delivers the message, even one that then crashes, all live nodes do. No node delivers it
+    /// before a majority has it (Algorithm 3.5).
     case uniform = 3
-    /// As ``reliable``, and nobody delivers a message before what its sender had delivered before sending it
+    /// Like ``reliable``, and no node delivers a message before those that its sender had delivered
     /// (Algorithm 3.13).
     case causal = 4
 }
 
-/// Identifies a message that was broadcast.
+/// Identifies a broadcast message.
 public struct BroadcastID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// What was promised; each promise has numbers of its own.
+    /// The guarantee. Each kind has its own sequence numbers.
     public var kind: BroadcastKind
-    /// Who broadcast it, in which process.
+    /// The sending node and its process number.
     public var origin: NodeID, process: UInt64
-    /// One for that process's first message of the kind.
+    /// The sequence number within that process and kind, starting at 1.
     public var number: UInt64
 
     /// Kind, origin, process in hexadecimal and number: `uniform-3-18f2a-7`.
@@ -35,55 +35,56 @@ public struct BroadcastID: Hashable, Comparable, Sendable, CustomStringConvertib
     }
 }
 
-/// A message that is delivered.
+/// A delivered broadcast message.
 public struct BroadcastMessage: Equatable, Sendable {
     package var id: BroadcastID
-    /// What was broadcast.
+    /// The payload.
     public var bytes: [UInt8]
 }
 
-/// Why a message is not broadcast.
+/// The reason why a message can't be broadcast.
 public enum BroadcastRefusal: Error, Equatable, Sendable {
-    /// With its header, and with the vector of a causal one, it is longer than ``Link/longestMessage``.
+    /// The message exceeds ``Link/maxMessageBytes``, including its header and any causal vector.
     case tooLong
-    /// So many messages wait for a majority that no more are taken.
+    /// Too many messages are waiting for a majority.
     case full
 }
 
-/// How broadcast goes about it.
+/// The settings of ``Broadcast``.
 public struct BroadcastOptions: Sendable, Equatable {
-    /// Uniform messages that are remembered until all have them; delivered ones are forgotten first.
+    /// The maximum number of uniform messages kept until all nodes have them. Delivered ones are evicted
+    /// first.
     public var mostPending = 1_024
-    /// Causal messages that wait for others.
+    /// The maximum number of causal messages waiting for their predecessors.
     public var mostHeld = 1_024
-    /// A causal message waits so long for those before it; then they are given up.
+    /// How long a causal message waits before its missing predecessors are skipped.
     public var patience = Instant.Span.seconds(5)
-    /// Numbers of an origin's that are remembered beyond the first missing one.
+    /// The maximum number of sequence numbers remembered per origin beyond the first gap.
     public var mostNumbers = 1_024
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 }
 
-/// What happened so far.
+/// Broadcast counters since the node started.
 public struct BroadcastCounters: Sendable, Equatable {
-    /// Messages that this node broadcast, messages that it sent on, and messages that it delivered, its own
-    /// among them.
+    /// Messages that this node broadcast, relayed, and delivered (including its own).
     public var broadcast: UInt64 = 0, relayed: UInt64 = 0, delivered: UInt64 = 0
-    /// Messages that came once more, as they should where all relay.
+    /// Duplicate messages, which are expected when every node relays.
     public var duplicates: UInt64 = 0
-    /// Messages that nobody makes, or of a node that is no member.
+    /// Messages that are malformed or come from a non-member.
     public var malformed: UInt64 = 0
-    /// Messages of processes that ended long ago, and numbers that are waited for no more.
+    /// Messages from long-ended processes, or with a sequence number that was already skipped.
     public var late: UInt64 = 0
-    /// Delivered uniform messages that were forgotten before all had them.
+    /// Delivered uniform messages that were evicted before all nodes had them.
     public var forgotten: UInt64 = 0
-    /// Uniform messages that were dropped because too many wait for a majority: this node won't deliver them.
+    /// Uniform messages dropped because too many were waiting for a majority. This node will not deliver
+    /// them.
     public var overflows: UInt64 = 0
-    /// Causal messages that will not be delivered here any more, because others that had to come after them
-    /// could not wait.
+    /// Causal messages that this node will never deliver, because their successors timed out waiting for
+    /// them.
     public var skipped: UInt64 = 0
 
-    /// Nothing has happened.
+    /// Creates zeroed counters.
     public init() {}
 }

@@ -1,20 +1,21 @@
-// Causal order by waiting (Cachin, Guerraoui and Rodrigues, Algorithm 3.13): a message bears how many of
-// whose messages its sender had delivered, and waits until as many are delivered here.
+// Waiting causal broadcast (Cachin, Guerraoui and Rodrigues, Algorithm 3.13). Each message carries a vector
+// of how many messages its sender had delivered from each node, and waits until the receiver has delivered as
+// many.
 
 internal import Primitives
 
-/// How many messages of a node's process were delivered.
+/// The number of delivered messages from one process of a node.
 struct CausalEntry: Equatable, Sendable {
     var node: NodeID
     var process: UInt64
     var count: UInt64
 }
 
-/// Holds messages back until all that may have caused them are delivered.
+/// Holds messages back until all their causal predecessors are delivered.
 ///
-/// A node counts with its latest process only. What can't come any more, be it of an ended process, from
-/// before this process began, or lost, is given up when somebody has waited for it too long: the vector leaps
-/// over it, and it is not delivered if it comes after all. So the order is never broken, whatever is missing.
+/// Only the latest process of each node is tracked. A predecessor may never arrive, because its process
+/// ended, it predates this process, or it was lost. After a timeout the vector skips it, and it is not
+/// delivered if it arrives later. Causal order therefore holds even when messages are missing.
 struct CausalDelivery: Sendable {
     struct Message: Equatable, Sendable {
         var id: BroadcastID
@@ -29,9 +30,9 @@ struct CausalDelivery: Sendable {
 
     private let most: Int
     private let patience: Instant.Span
-    /// What was delivered here, by origin.
+    /// The delivered counts, by origin.
     private var vector: [NodeID: CausalEntry]
-    /// What waits, by origin, in the order of process and number.
+    /// The waiting messages by origin, ordered by process and sequence number.
     private var held: [NodeID: [Held]] = [:]
     private(set) var heldCount = 0
     private(set) var late: UInt64 = 0, skipped: UInt64 = 0
@@ -43,15 +44,16 @@ struct CausalDelivery: Sendable {
         vector = [own: CausalEntry(node: own, process: process, count: 0)]
     }
 
-    /// What a message that is sent now may depend on, by node.
+    /// The causal dependencies of a message sent now, ordered by node.
     var dependencies: [CausalEntry] { vector.values.filter { $0.count > 0 }.sorted { $0.node < $1.node } }
 
-    /// The node's own message was delivered at once: it depends on nothing that was not.
+    /// Records this node's own message, which is delivered immediately because all its predecessors already
+    /// are.
     mutating func noteOwn(_ id: BroadcastID) {
         vector[id.origin] = CausalEntry(node: id.origin, process: id.process, count: id.number)
     }
 
-    /// Takes a message that has come for the first time.
+    /// Handles a message that has arrived for the first time.
     mutating func receive(_ message: Message, at now: Instant, into delivered: inout [Message]) {
         if isLate(message.id) {
             late += 1
@@ -66,7 +68,7 @@ struct CausalDelivery: Sendable {
         reckon()
     }
 
-    /// Gives up what was waited for too long.
+    /// Skips the missing predecessors of messages whose wait has timed out.
     mutating func wake(at now: Instant, into delivered: inout [Message]) {
         while deadline <= now {
             leap(into: &delivered)
@@ -96,7 +98,7 @@ struct CausalDelivery: Sendable {
         return (entry.process, entry.count) <= (have.process, have.count)
     }
 
-    /// Delivers what waits for nothing, until all that is left waits.
+    /// Delivers messages until all remaining ones are blocked.
     private mutating func drain(into delivered: inout [Message]) {
         var hasMoved = true
         while hasMoved {
@@ -125,10 +127,10 @@ struct CausalDelivery: Sendable {
         delivered.append(message)
     }
 
-    /// Delivers one message that waits for none of the others that wait, as if all before it had come.
+    /// Delivers the oldest message that depends on no other held message, and skips its missing predecessors.
     private mutating func leap(into delivered: inout [Message]) {
         let heads = held.keys.sorted().compactMap { held[$0]?.first }
-        // There is such a one, unless somebody sent vectors that no history has.
+        // Such a message always exists, unless a peer sent inconsistent vectors.
         let free = heads.filter { head in !head.message.vector.contains { isHeld($0) } }
         guard let first = (free.isEmpty ? heads : free).min(by: { $0.since < $1.since }) else { return }
         let message = first.message
@@ -136,7 +138,7 @@ struct CausalDelivery: Sendable {
             node: message.id.origin, process: message.id.process, count: message.id.number - 1)
         for entry in message.vector + [before] where !isKnown(entry) {
             let have = vector[entry.node]
-            // Wraps around, if it must: who sends us vectors may name any number.
+            // Use wrapping addition, because a peer's vector may contain any number.
             skipped &+= have?.process == entry.process ? entry.count - (have?.count ?? 0) : entry.count
             vector[entry.node] = entry
         }
@@ -145,7 +147,7 @@ struct CausalDelivery: Sendable {
         drain(into: &delivered)
     }
 
-    /// Whether a message waits here that this entry counts.
+    /// Returns whether a held message is among those that this entry covers.
     private func isHeld(_ entry: CausalEntry) -> Bool {
         guard let head = held[entry.node]?.first?.message.id else { return false }
         return (head.process, head.number) <= (entry.process, entry.count)

@@ -1,33 +1,37 @@
-// Global snapshots as local states, steps and messages.
+// The states, transitions and messages of global snapshots.
 
 public import Primitives
 
-/// How a snapshot stands on a node.
+/// The state of a global snapshot on a node.
 public enum CutState: String, SpecifiedState {
-    /// It has not been heard of.
+    /// The node has not learned of the snapshot.
     case unknown
-    /// The node's state is recorded; messages from before may still come.
+    /// The node has recorded its state, but messages sent before the snapshot may still arrive.
     case recording
-    /// All that is to be told of it was told.
+    /// The node has reported its state and all in-flight messages.
     case recorded
-    /// Nobody waits for it.
+    /// The snapshot has ended.
     case over
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .unknown: "it has not been heard of"
-        case .recording: "the node's state is recorded; what was sent before and comes now is told, too"
-        case .recorded: "all that is to be told of it was told"
-        case .over: "nobody waits for it"
+        case .unknown: "the node has not learned of the snapshot"
+        case .recording:
+            """
+            the node has recorded its state, and also reports arriving messages that were sent before the \
+            snapshot
+            """
+        case .recorded: "the node has reported its state and all in-flight messages"
+        case .over: "the snapshot has ended"
         }
     }
 
-    /// Nobody has asked for it.
+    /// A snapshot is initially unknown.
     public static var initial: CutState { .unknown }
 }
 
-/// What changes how a snapshot stands on a node.
+/// The causes of a change in ``GlobalSnapshotState``.
 public enum CutCause: String, SpecifiedCause {
     case asked
     case marked
@@ -37,22 +41,23 @@ public enum CutCause: String, SpecifiedCause {
     case ended
     case patience
 
-    /// What has to be so.
+    /// The condition under which the transition happens.
     public var condition: String {
         switch self {
-        case .asked: "a client asks this node for it"
-        case .marked: "a peer's marker comes: the peer has recorded its state"
-        case .overtaken: "a message comes whose sender had recorded its state, before the marker"
+        case .asked: "a client requests a snapshot from this node"
+        case .marked: "a marker arrives from a peer that has recorded its state"
+        case .overtaken:
+            "a message that was sent after its sender recorded its state arrives before the marker"
         case .closed:
-            "the markers of all peers have come, but for those whose process ended, and the node knows the "
-                + "log as far as they tell"
-        case .declined: "as many snapshots are under way as may be"
-        case .ended: "who began it has all, has waited long enough, or began another one"
+            "markers have arrived from all peers whose process is still running, and this node's log "
+                + "has reached their positions"
+        case .declined: "the maximum number of snapshots is already in progress"
+        case .ended: "the initiator has all parts, has timed out, or has started another snapshot"
         case .patience: "65 s have passed"
         }
     }
 
-    /// From which states to which it leads.
+    /// The state transitions that this cause triggers.
     public var steps: [SpecifiedStep<CutState>] {
         switch self {
         case .asked, .marked, .overtaken: [.init(.unknown, .recording)]
@@ -64,7 +69,7 @@ public enum CutCause: String, SpecifiedCause {
     }
 }
 
-/// What nodes tell each other of a snapshot. The raw values are those of messages.
+/// The messages of the snapshot protocol. The raw values are used on the wire.
 enum CutMessageKind: UInt8, SpecifiedMessage {
     case marker = 1
     case piece = 2
@@ -80,25 +85,28 @@ enum CutMessageKind: UInt8, SpecifiedMessage {
     var meaning: String {
         switch self {
         case .marker:
-            "to all: the sender has recorded its state, and knew so much of the log; what it sent over links "
-                + "before has come, or never will"
-        case .piece: "to who began it: a part of the sender's state, or a message that was on its way to it"
-        case .recorded: "to who began it: that was all of the state"
-        case .closed: "to who began it: the marker of this peer has come"
-        case .declined: "to who began it: the sender can't take part"
-        case .restarted: "to who began it: the process of this peer ended before its marker came"
-        case .ended: "to all: nobody waits for it any more"
+            "to all: the sender has recorded its state at this log position; its earlier link messages "
+                + "have arrived or never will"
+        case .piece:
+            "to the initiator: a part of the sender's state, or a message that was in flight to the sender"
+        case .recorded: "to the initiator: the sender's state is complete"
+        case .closed: "to the initiator: this peer's marker has arrived"
+        case .declined: "to the initiator: the sender can't take part"
+        case .restarted: "to the initiator: this peer's process ended before its marker arrived"
+        case .ended: "to all: the snapshot has ended"
         case .met:
-            "to who began it: since it recorded, the sender has first heard of this peer, and this process"
+            """
+            to the initiator: the sender first learned of this peer and its process after recording its state
+            """
         }
     }
 }
 
 extension AlgorithmSpecification {
-    /// Global snapshots.
+    /// The specification of global snapshots.
     public static let snapshot = AlgorithmSpecification(
-        "snapshot", title: "Consistent global snapshots, of states and of messages on their way",
-        purpose: .foundation, subject: "each global snapshot on this node (not told as transitions)",
+        "snapshot", title: "Consistent global snapshots of node states and in-flight messages",
+        purpose: .foundation, subject: "each global snapshot on this node (not recorded as transitions)",
         source:
             "Chandy and Lamport, Distributed Snapshots, 1985; Lai and Yang, On Distributed Snapshots, 1987",
         causes: CutCause.self, messages: CutMessageKind.self)

@@ -1,17 +1,17 @@
-// The words of global snapshots: which one it is, what nodes tell each other of it, and what may be missing.
+// The identifiers, messages and results of global snapshots.
 
 public import Primitives
 
-/// Identifies a global snapshot: a cut through what all nodes do.
+/// Identifies a global snapshot, which is a consistent cut across all nodes.
 public struct CutID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// No message comes after more snapshots than these.
+    /// The maximum number of concurrent snapshots, and thus of snapshot tags on a message.
     public static let most = 8
-    /// One of them takes so many bytes of a message at most, while node numbers are below 16,384.
+    /// The maximum encoded size of an ID in bytes, for node IDs below 16,384.
     public static let longest = 2 + 10
 
-    /// The node that began it.
+    /// The node that initiated the snapshot.
     public var origin: NodeID
-    /// Greater for each that the node begins, in whatever process.
+    /// Increases with each snapshot that the node initiates, also across restarts.
     public var number: UInt64
 
     package init(origin: NodeID, number: UInt64) {
@@ -25,13 +25,13 @@ public struct CutID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Orders by origin and number.
     public static func < (a: CutID, b: CutID) -> Bool { (a.origin, a.number) < (b.origin, b.number) }
 
-    /// Writes the snapshots that a message comes after.
+    /// Writes a message's snapshot tags: the snapshots that were recorded before it was sent.
     public static func write(_ cuts: [CutID], to writer: inout ByteWriter) {
         writer.byte(UInt8(cuts.count))
         for cut in cuts { cut.encode(into: &writer) }
     }
 
-    /// Reads what ``write(_:to:)`` wrote.
+    /// Decodes the output of ``write(_:to:)``.
     public static func read(from reader: inout ByteReader) throws(ByteReaderError) -> [CutID] {
         let count = try reader.byte()
         guard count <= most else { throw .malformed }
@@ -50,9 +50,9 @@ public struct CutID: Hashable, Comparable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What a message that goes through the log bears for snapshots.
+/// The snapshot metadata of a message that is sent through the Raft log.
 public struct CutLetter: Sendable, Equatable {
-    /// The node that it was sent from, and its process then.
+    /// The sending node, and its process number at the time.
     public var node: NodeID, process: UInt64
     /// The snapshots for which that node had recorded its state.
     public var cuts: [CutID]
@@ -63,14 +63,14 @@ public struct CutLetter: Sendable, Equatable {
         self.cuts = cuts
     }
 
-    /// Writes all of it.
+    /// Writes the binary encoding.
     public func encode(into writer: inout ByteWriter) {
         writer.counter(node)
         writer.varint(process)
         CutID.write(cuts, to: &writer)
     }
 
-    /// Reads what ``encode(into:)`` wrote.
+    /// Decodes the output of ``encode(into:)``.
     public init(from reader: inout ByteReader) throws(ByteReaderError) {
         node = try reader.counter()
         process = try reader.varint()
@@ -78,69 +78,70 @@ public struct CutLetter: Sendable, Equatable {
     }
 }
 
-/// Why the state of a node is not in a snapshot.
+/// The reason why a node's state is missing from a snapshot.
 public enum CutGap: UInt8, Sendable, CaseIterable {
-    /// It did not tell it in time.
+    /// The node did not report in time.
     case silent = 0
-    /// As many snapshots are under way there as may be.
+    /// The node already had the maximum number of snapshots in progress.
     case busy = 1
-    /// State and messages there are longer than ``CutOptions/mostBytes``.
+    /// The node's state and messages exceed ``GlobalSnapshotOptions/maxBytes``.
     case tooLarge = 2
-    /// Its process ended meanwhile.
+    /// The node's process ended during the snapshot.
     case restarted = 3
 }
 
-/// How snapshots are gone about.
+/// The settings of ``GlobalSnapshots``.
 public struct CutOptions: Sendable, Equatable {
-    /// What one node tells of one snapshot, in bytes.
+    /// The maximum number of bytes that one node reports for one snapshot.
     public var mostBytes = 8 << 20
-    /// After that time nobody waits for a snapshot any more: what is asked for must come sooner.
+    /// The time after which a snapshot is abandoned. Request timeouts must be shorter.
     public var patience = Instant.Span.seconds(65)
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 }
 
-/// What came of a snapshot.
+/// The result of a global snapshot.
 public struct CutRecord: Equatable, Sendable {
-    /// What a node told.
+    /// One node's contribution.
     public struct Part: Equatable, Sendable {
         package var node: NodeID
-        /// Its state, as it was given to ``Cuts/record(_:_:into:)``, and then each message that was on its
-        /// way to it, as it was given to ``Cuts/arrive(from:after:piece:at:into:)``.
+        /// The node's state as passed to ``GlobalSnapshots/record(_:_:at:into:)``, followed by each message
+        /// that was in flight to it, as passed to ``GlobalSnapshots/willDeliver(from:after:piece:at:into:)``.
         public var pieces: [[UInt8]]
     }
 
-    /// A way from node to node on which more may have been than is told.
+    /// A channel between two nodes that may have had more messages in flight than were reported.
     public struct Way: Hashable, Sendable {
-        /// Its two ends.
+        /// The sender and the receiver.
         public var from, to: NodeID
     }
 
     package var id: CutID
-    /// What was told, in the order of nodes.
+    /// The contributions, ordered by node.
     public var parts: [Part] = []
-    /// The nodes that are not in it, and why.
+    /// The nodes that are missing from the snapshot, with the reason.
     public var missing: [NodeID: CutGap] = [:]
-    /// Between nodes that are in it.
+    /// The incompletely recorded channels between nodes that are in the snapshot.
     public var open: [Way] = []
 
-    /// Whether it shows everything.
+    /// Whether all nodes and channels were recorded.
     public var isComplete: Bool { missing.isEmpty && open.isEmpty }
 }
 
-/// What nodes tell each other of a snapshot.
+/// A message of the snapshot protocol.
 struct CutMessage: Equatable {
     enum Content: Equatable {
-        /// With how much of what all agree on the sender knew when it recorded.
+        /// Carries the sender's log position when it recorded its state.
         case marker(UInt64)
         case piece([UInt8])
-        /// With the sender's process, and those that it had heard of when it recorded.
+        /// Carries the sender's process number, and the peers' process numbers that it knew when it recorded
+        /// its state.
         case recorded(process: UInt64, others: [NodeID: UInt64])
         case closed(NodeID)
         case declined(CutGap)
         case restarted(NodeID)
-        /// A peer with its process.
+        /// Carries a newly discovered peer and its process number.
         case met(NodeID, UInt64)
         case ended
     }

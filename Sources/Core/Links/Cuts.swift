@@ -1,75 +1,77 @@
-// Global snapshots, as a value that says when to record, what to send to whom, and when all is told.
+// Global snapshots as a state machine that outputs when to record state, which messages to send, and when a
+// snapshot is complete.
 
 public import Primitives
 
-/// One node's part in all global snapshots (Chandy and Lamport, "Distributed Snapshots", 1985).
+/// One node's state for all global snapshots (Chandy and Lamport, "Distributed Snapshots", 1985).
 ///
-/// Whoever owns it sends what it says over FIFO links (``LinkRung/fifo``), in this order, and hands it what
-/// comes over them. Each other message bears the ``tags`` of the moment when it is sent, and is shown to
-/// ``arrive(from:after:piece:at:into:)`` before it is taken: only FIFO messages wait for a marker that was
-/// sent before them, and what overtakes it must not be taken before the node has recorded (Lai and Yang,
-/// 1987). The marker itself comes after all perfect and FIFO messages that were sent before it, and so tells
-/// that there are no more.
+/// The owner sends the emitted messages in order over FIFO links (``DeliveryGuarantee/fifo``), and passes in
+/// those that arrive. Every other message carries the ``tags`` from when it was sent, and is passed to
+/// ``willDeliver(from:after:piece:at:into:)`` before delivery. This is needed because only FIFO messages wait
+/// for an earlier marker, and a message that overtakes the marker must not be delivered before the node has
+/// recorded its state (Lai and Yang, 1987). A marker arrives after all perfect and FIFO messages sent before
+/// it, so it closes the channel.
 ///
-/// Messages may also go through a log that all nodes agree on. They bear the same tags, and the process that
-/// sent them (``CutLetter``), and are shown to ``take(_:at:into:)`` before they are taken. How far a node
-/// knows the log it says with ``reach(_:into:)``: the marker tells it, and a way is closed when this node
-/// knows as much.
+/// Messages may also travel through the Raft log. They carry the same tags plus the sending process
+/// (``GlobalSnapshotStamp``), and are passed to ``willDeliver(_:at:into:)`` before delivery. The owner
+/// reports its log position with ``advanceLogPosition(_:into:)``. A marker carries its sender's position, and
+/// the channel closes once this node has reached it.
 public struct Cuts: Sendable {
-    /// What is to be done.
+    /// An action for the owner to perform.
     public enum Effect: Equatable, Sendable {
-        /// Hand the state of this node to ``Cuts/record(_:_:into:)``, before anything else happens.
+        /// Pass this node's state to ``GlobalSnapshots/record(_:_:at:into:)`` before doing anything else.
         case record(CutID)
-        /// Send this over the FIFO link to that peer; from `expires` on it is of no use.
+        /// Send these bytes to the peer over a FIFO link. They can be dropped after `expires`.
         case send(to: NodeID, bytes: [UInt8], expires: Instant)
-        /// All was told of a snapshot that this node began.
+        /// A snapshot that this node initiated is complete.
         case complete(CutID)
     }
 
-    /// A snapshot that is under way.
+    /// A snapshot in progress.
     private struct Cut {
         var id: CutID
-        /// When nobody waits for it any more.
+        /// When the snapshot is abandoned.
         var ends: Instant
         var isRecorded = false
-        /// Nothing more is told of it.
+        /// Whether this node has stopped reporting for the snapshot.
         var isDeclined = false
-        /// Peers whose marker has not come, or tells of more than this node knows.
+        /// The peers whose marker has not arrived, or carries a log position that this node has not reached.
         var open: Set<NodeID>
-        /// What the markers tell of which that is so.
+        /// The log positions of the markers that are ahead of this node.
         var ahead: [NodeID: UInt64] = [:]
-        /// Peers whose process ended: what the next one sends was not sent before.
+        /// The peers whose process has ended. Messages from their next process are not part of the snapshot.
         var ended: Set<NodeID> = []
-        /// Bytes that may still be told.
+        /// The number of bytes that may still be reported.
         var room: Int
     }
 
-    /// The node, and its process.
+    /// This node's ID and process number.
     public let own: NodeID, process: UInt64
-    /// The other nodes, by number. They may come and go; a snapshot under way then lacks some.
+    /// The other nodes, ordered by ID. If the list changes, a snapshot in progress may be incomplete.
     public var peers: [NodeID]
-    /// How it goes about it.
+    /// The settings.
     public let options: CutOptions
-    /// Messages that nobody makes, or of a node that is no member.
+    /// The number of messages that were malformed or came from a non-member.
     public private(set) var malformed: UInt64 = 0
 
-    /// By origin: each node has one under way.
+    /// The snapshots in progress, by initiator. Each node initiates one at a time.
     private var cuts: [NodeID: Cut] = [:]
-    /// The latest that was heard of, by origin.
+    /// The latest known snapshot number of each initiator.
     private var latest: [NodeID: UInt64] = [:]
     private var lastNumber: UInt64
-    /// The peers' processes, as far as they are known.
+    /// The peers' process numbers, as reported by the links.
     private var processes: [NodeID: UInt64] = [:]
-    /// Later ones that only the log has told of yet: what the links bring may still be of those before.
+    /// Newer process numbers that have so far appeared only in the log. The links may still deliver messages
+    /// from the earlier processes.
     private var writers: [NodeID: UInt64] = [:]
-    /// How far this node knows what all agree on.
+    /// This node's log position.
     private var position: UInt64 = 0
     private var collection: CutCollection?
 
-    /// Begins with no snapshot under way.
+    /// Creates the initial state.
     ///
-    /// - Parameter process: Greater for every process that this node runs, by more than the snapshots that
-    ///   the last one began: microseconds will do.
+    /// - Parameter process: Must increase with every restart by more than the number of snapshots that the
+    ///   previous process initiated. The start time in microseconds is sufficient.
     public init(own: NodeID, process: UInt64, peers: [NodeID], options: CutOptions = CutOptions()) {
         self.own = own
         self.process = process
@@ -81,15 +83,15 @@ public struct Cuts: Sendable {
     /// When ``wake(at:)`` must be called.
     public var deadline: Instant { cuts.values.reduce(.never) { min($0, $1.ends) } }
 
-    /// Whether none is under way here.
+    /// Whether no snapshot is in progress on this node.
     public var isIdle: Bool { cuts.isEmpty }
 
-    /// The snapshots that a message comes after that is sent now.
+    /// The tags for a message sent now: the snapshots for which this node has recorded its state.
     public var tags: [CutID] {
         cuts.isEmpty ? [] : cuts.values.filter(\.isRecorded).map(\.id).sorted()
     }
 
-    /// How a snapshot stands here.
+    /// Returns the state of a snapshot on this node.
     public func state(of id: CutID) -> CutState {
         guard let cut = cuts[id.origin], cut.id == id, cut.isRecorded else {
             return id.number <= latest[id.origin] ?? 0 ? .over : .unknown
@@ -97,12 +99,12 @@ public struct Cuts: Sendable {
         return cut.open.isEmpty ? .recorded : .recording
     }
 
-    // MARK: Who began it
+    // MARK: Initiator
 
-    /// Begins a snapshot. Answers nil if the last one that this node began is not over, or too many others
-    /// are under way.
+    /// Initiates a snapshot. Returns nil if this node's previous one has not ended, or too many are in
+    /// progress.
     ///
-    /// - Parameter absent: Nodes that are not waited for.
+    /// - Parameter absent: The nodes not to wait for.
     public mutating func begin(
         without absent: Set<NodeID> = [], at now: Instant, into effects: inout [Effect]
     ) -> CutID? {
@@ -114,10 +116,10 @@ public struct Cuts: Sendable {
         return id
     }
 
-    /// Whether all was told of a snapshot that this node began.
+    /// Returns whether a snapshot that this node initiated is complete.
     public func isComplete(_ id: CutID) -> Bool { collection?.id == id && collection?.isComplete == true }
 
-    /// Ends a snapshot that this node began, and answers what came of it; nil if it is over already.
+    /// Ends a snapshot that this node initiated and returns its result, or nil if it has already ended.
     public mutating func end(
         _ id: CutID, at now: Instant, into effects: inout [Effect]
     ) -> CutRecord? {
@@ -128,11 +130,11 @@ public struct Cuts: Sendable {
         return ended.record
     }
 
-    // MARK: Everybody
+    // MARK: All nodes
 
-    /// Takes the state of this node as it is at this moment, in pieces; nil if it is too long.
+    /// Records this node's current state, given in pieces. Pass nil if the state is too large.
     ///
-    /// - Parameter position: How far the node knows the log.
+    /// - Parameter position: This node's log position.
     public mutating func record(
         _ id: CutID, _ state: [[UInt8]]?, at position: UInt64 = 0, into effects: inout [Effect]
     ) {
@@ -146,11 +148,11 @@ public struct Cuts: Sendable {
         for peer in peers where !cut.open.contains(peer) { tell(.closed(peer), of: id, into: &effects) }
     }
 
-    /// A message other than those of snapshots came, and is about to be taken.
+    /// Must be called before an application message from a link is delivered.
     ///
     /// - Parameters:
-    ///   - tags: What ``tags`` were when it was sent.
-    ///   - piece: What is told of it if it was on its way when a snapshot was taken.
+    ///   - tags: The sender's ``tags`` when it sent the message.
+    ///   - piece: The bytes to report if the message was in flight during a snapshot.
     public mutating func arrive(
         from peer: NodeID, after tags: [CutID], piece: [UInt8], at now: Instant,
         into effects: inout [Effect]
@@ -162,15 +164,15 @@ public struct Cuts: Sendable {
         }
     }
 
-    /// A message of the log is about to be taken.
+    /// Must be called before a message from the log is delivered.
     public mutating func take(_ letter: CutLetter, at now: Instant, into effects: inout [Effect]) {
         meet(senderOf: letter, into: &effects)
         for id in letter.cuts { _ = join(id, at: now, into: &effects) }
     }
 
-    /// The node has learned of a message of the log.
+    /// Must be called when this node learns of a message in the log.
     ///
-    /// - Parameter piece: What is told of it if it was on its way when a snapshot was taken.
+    /// - Parameter piece: The bytes to report if the message was in flight during a snapshot.
     public mutating func learn(_ letter: CutLetter, piece: [UInt8], into effects: inout [Effect]) {
         meet(senderOf: letter, into: &effects)
         for cut in cuts.values.sorted(by: { $0.id < $1.id })
@@ -179,7 +181,8 @@ public struct Cuts: Sendable {
         }
     }
 
-    /// The log may tell of a peer's next process before the links do, but of earlier ones, too.
+    /// Records the sender's process. The log may show a new process before the links do, but it also contains
+    /// old ones.
     private mutating func meet(senderOf letter: CutLetter, into effects: inout [Effect]) {
         let node = letter.node
         let last = max(processes[node] ?? 0, writers[node] ?? 0)
@@ -192,7 +195,8 @@ public struct Cuts: Sendable {
         }
     }
 
-    /// The node knows the log up to there, and has shown all messages in it to ``learn(_:piece:into:)``.
+    /// Advances this node's log position. All messages up to it must have been passed to
+    /// ``learn(_:piece:into:)``.
     public mutating func reach(_ position: UInt64, into effects: inout [Effect]) {
         self.position = max(self.position, position)
         for cut in cuts.values.sorted(by: { $0.id < $1.id }) where !cut.ahead.isEmpty {
@@ -202,7 +206,7 @@ public struct Cuts: Sendable {
         }
     }
 
-    /// Takes what came over the FIFO link of a peer's. What is malformed is counted and changes nothing.
+    /// Handles a protocol message from a peer's FIFO link. Malformed messages are counted and ignored.
     public mutating func receive(
         _ bytes: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
@@ -230,29 +234,30 @@ public struct Cuts: Sendable {
         }
     }
 
-    /// A process of a peer's has answered: the first one, or another one than before.
+    /// Records that a link has connected to a peer's first or restarted process.
     public mutating func meet(_ process: UInt64, of peer: NodeID, into effects: inout [Effect]) {
         guard let last = processes.updateValue(process, forKey: peer) ?? writers[peer] else {
             return noteFirst(process, of: peer, into: &effects)
         }
         guard last != process else { return }
         noteEnd(of: peer, before: process, into: &effects)
-        // This node may have half of what the last process had to tell, and the next one may tell it anew.
+        // This node may hold only part of the previous process's report, and the new process may send its
+        // own.
         if let cut = cuts[own] { tell(.restarted(peer), of: cut.id, into: &effects) }
     }
 
-    /// A peer was not known. It may have recorded its state in an earlier process, and this one not know of
-    /// that.
+    /// Reports the first known process of a peer. The peer may have recorded its state in an earlier process
+    /// that this node never saw.
     private mutating func noteFirst(_ process: UInt64, of peer: NodeID, into effects: inout [Effect]) {
         for cut in cuts.values.sorted(by: { $0.id < $1.id }) where cut.isRecorded {
             tell(.met(peer, process), of: cut.id, into: &effects)
         }
     }
 
-    /// A peer's process has ended, and another one begun: what the last one had begun is over, and what was
-    /// on its way from it is not known.
+    /// Handles a peer's restart. The old process's snapshot ends, and its in-flight messages are unknown.
     private mutating func noteEnd(of peer: NodeID, before next: UInt64, into effects: inout [Effect]) {
-        // The next one may have begun a snapshot already: their numbers are greater than the process's.
+        // The new process may already have initiated a snapshot, whose number is then greater than its
+        // process number.
         if let cut = cuts[peer], cut.id.number <= next { cuts[peer] = nil }
         for cut in cuts.values.sorted(by: { $0.id < $1.id }) where cut.id.origin != peer {
             cuts[cut.id.origin]?.ended.insert(peer)
@@ -262,7 +267,7 @@ public struct Cuts: Sendable {
         }
     }
 
-    /// Forgets what nobody waits for any more.
+    /// Removes the snapshots that have timed out.
     public mutating func wake(at now: Instant) {
         for cut in cuts.values where cut.ends <= now {
             cuts[cut.id.origin] = nil
@@ -270,13 +275,13 @@ public struct Cuts: Sendable {
         }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
-    /// Whether a snapshot is under way here; one that was not heard of begins now.
+    /// Joins a snapshot if it is new. Returns whether it is in progress on this node.
     private mutating func join(_ id: CutID, at now: Instant, into effects: inout [Effect]) -> Bool {
         if cuts[id.origin]?.id == id { return true }
         guard peers.contains(id.origin), id.number > latest[id.origin] ?? 0 else { return false }
-        // Who begins another one does not wait for the last.
+        // A new snapshot means that the initiator has abandoned its previous one.
         cuts[id.origin] = nil
         guard cuts.count < CutID.most else {
             latest[id.origin] = id.number
@@ -294,14 +299,14 @@ public struct Cuts: Sendable {
         effects.append(.record(id))
     }
 
-    /// No more will come from that peer that was sent before.
+    /// Closes the channel from a peer: no more messages from before the snapshot will arrive.
     private mutating func close(_ id: CutID, from peer: NodeID, into effects: inout [Effect]) {
         cuts[id.origin]?.ahead[peer] = nil
         cuts[id.origin]?.open.remove(peer)
         if cuts[id.origin]?.isRecorded == true { tell(.closed(peer), of: id, into: &effects) }
     }
 
-    /// Tells who began it something, unless that is too much.
+    /// Sends a report to the initiator, or declines the snapshot if that would exceed the size limit.
     private mutating func tell(
         _ content: CutMessage.Content, of id: CutID, into effects: inout [Effect]
     ) {
@@ -338,16 +343,16 @@ public struct Cuts: Sendable {
     }
 }
 
-/// What was told of a snapshot to the node that began it.
+/// The reports that the initiator has collected for a snapshot.
 struct CutCollection: Sendable {
     let id: CutID
     private let nodes: [NodeID]
-    /// Those without which it is not complete.
+    /// The nodes whose reports are required for completion.
     private var awaited: Set<NodeID>
     private var pieces: [NodeID: [[UInt8]]] = [:]
-    /// The process of each node whose state is here, and those that it had heard of.
+    /// For each node whose state has arrived, its process number and those that it knew of its peers.
     private var recorded: [NodeID: (process: UInt64, others: [NodeID: UInt64])] = [:]
-    /// By node, the peers whose marker has come there.
+    /// For each node, the peers whose marker it has received.
     private var closed: [NodeID: Set<NodeID>] = [:]
     private var gaps: [NodeID: CutGap] = [:]
 
@@ -359,7 +364,7 @@ struct CutCollection: Sendable {
 
     mutating func take(_ content: CutMessage.Content, from node: NodeID) {
         guard nodes.contains(node), gaps[node] == nil else { return }
-        // Whoever was taken for absent is there.
+        // A node that was assumed absent has responded, so wait for it.
         awaited.insert(node)
         switch content {
         case .piece(let bytes): pieces[node, default: []].append(bytes)
@@ -374,8 +379,8 @@ struct CutCollection: Sendable {
         }
     }
 
-    /// A node's state is here. What others had taken from a later process of its, or it from a later one of
-    /// theirs, was sent after the state that is told, or after another one: then that can't stay.
+    /// Records that a node's state is complete. If two nodes disagree about which process one of them is
+    /// running, messages may have crossed the snapshot, so the restarted node is excluded.
     private mutating func note(_ process: UInt64, _ others: [NodeID: UInt64], of node: NodeID) {
         guard recorded[node] == nil else { return leaveOut(node, .restarted) }
         recorded[node] = (process, others)
@@ -392,7 +397,8 @@ struct CutCollection: Sendable {
         recorded[node] = nil
     }
 
-    /// Whether each node that is awaited has told its state, and that no other one has more for it.
+    /// Whether every awaited node has reported its state and closed its channels from the other awaited
+    /// nodes.
     var isComplete: Bool {
         awaited.allSatisfy { node in
             recorded[node] != nil

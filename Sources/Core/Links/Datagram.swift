@@ -1,36 +1,36 @@
-// Datagrams between nodes by byte: who sends what to whom, sealed against damage, or, with a key, against
-// whoever does not know it. The layout is in this target's documentation.
+// The binary encoding of datagrams between nodes. A checksum detects corruption; with a cluster key, a MAC
+// also prevents forgery. The layout is described in this target's documentation.
 
 public import Primitives
 
-/// Whom the content of a datagram is for.
+/// The protocol that a datagram's content belongs to.
 public enum DatagramService: UInt8, Sendable, CaseIterable {
-    /// Membership: who is alive.
+    /// The SWIM failure detector.
     case membership = 1
-    /// Questions about the time, and answers.
+    /// Clock probes.
     case clocks = 2
-    /// Messages over the ladder of links.
+    /// Messages sent over a ``Link``.
     case links = 3
-    /// Events on their way to everybody.
+    /// Event gossip.
     case events = 4
 }
 
-/// What one node sends another in one piece. It may be lost, come twice, late, or after a later one: this is
-/// the fair-loss link (Cachin, Guerraoui and Rodrigues, section 2.4.2).
+/// A datagram between two nodes. It may be lost, duplicated, delayed or reordered, which makes it a fair-loss
+/// link (Cachin, Guerraoui and Rodrigues, section 2.4.2).
 public struct Datagram: Sendable, Equatable {
-    /// Bytes of content at most. With all headers a datagram stays below 1,280 bytes as long as node numbers
-    /// are below 16,384 (1,279 bytes with a key); any path of IPv6 must carry so much in one piece (RFC 8200,
-    /// section 5), and nearly all of IPv4 do.
+    /// The maximum content size in bytes. With all headers, a datagram stays below 1,280 bytes as long as
+    /// node IDs are below 16,384 (1,279 bytes with a key). Every IPv6 path must carry that size unfragmented
+    /// (RFC 8200, section 5), and nearly all IPv4 paths do.
     public static let longest = 1_200
 
-    /// Who sent it.
+    /// The sending node.
     public var sender: NodeID
-    /// Whom the content is for.
+    /// The protocol that the content belongs to.
     public var service: DatagramService
     /// The content.
     public var content: [UInt8]
 
-    /// Makes a datagram.
+    /// Creates a datagram.
     public init(sender: NodeID, service: DatagramService, content: [UInt8]) {
         self.sender = sender
         self.service = service
@@ -38,40 +38,39 @@ public struct Datagram: Sendable, Equatable {
     }
 }
 
-/// Why a datagram was dropped. The sender is not told: it may not be one of us.
+/// The reason why a datagram was dropped. The sender gets no reply, because it may not be a cluster member.
 public enum DatagramRefusal: String, Error, Sendable, CaseIterable {
-    /// It is too short or too long, or its parts don't fit together.
+    /// The datagram has an invalid length or structure.
     case malformed
-    /// It is of a version that this node does not know.
+    /// The datagram has an unknown format version.
     case version
-    /// It is of another cluster.
+    /// The datagram belongs to another cluster.
     case cluster
-    /// It is for another node, or from this one, or from none that is known.
+    /// The datagram is addressed to another node, or comes from this node or an unknown one.
     case misdirected
-    /// It is sealed otherwise than this cluster's are: with a key where none is set, or without one.
+    /// The datagram has a MAC although this node has no key, or has none although this node has a key.
     case unsealed
-    /// The seal is broken: it was damaged on its way, or made by who does not know the key.
+    /// The checksum or MAC is wrong: the datagram was corrupted, or its sender does not have the key.
     case seal
-    /// It is for a service that this node does not have.
+    /// The datagram is for an unknown service.
     case service
 }
 
-/// Makes and checks the datagrams of one node.
+/// Encodes and authenticates a node's outgoing datagrams, and verifies incoming ones.
 public struct DatagramSeal: Sendable {
     private static let version: UInt8 = 1
-    /// The bytes before the seal are no more than this and the content.
+    /// The maximum size of the header that precedes the content.
     private static let longestHead = 32
 
     private let cluster: UInt64
     private let own: NodeID
-    /// Whose datagrams are taken.
+    /// The nodes whose datagrams are accepted.
     public var known: Set<NodeID>
-    /// The first seals; datagrams under the others are taken, too, while a cluster changes its key. Without
-    /// any there are only checksums.
+    /// The cluster keys. The first one signs, and all are accepted, which allows key rotation. Without keys,
+    /// datagrams carry only a checksum.
     public var keys: [SharedKey]
 
-    /// Seals for the cluster with this number, with its keys if it has any. Datagrams are taken from `peers`
-    /// only.
+    /// Creates a codec for the given cluster and its keys, if any. Only datagrams from `peers` are accepted.
     public init(cluster: UInt64, own: NodeID, peers: [NodeID], keys: [SharedKey]) {
         self.cluster = cluster
         self.own = own
@@ -79,10 +78,10 @@ public struct DatagramSeal: Sendable {
         self.keys = keys
     }
 
-    /// The longest datagram in bytes.
+    /// The maximum size of an encoded datagram, in bytes.
     public static let longestDatagram = longestHead + Datagram.longest + 16
 
-    /// The bytes of a datagram of this node's. The content must not be longer than ``Datagram/longest``.
+    /// Encodes an outgoing datagram. The content must not exceed ``Datagram/maxContentBytes``.
     public func seal(_ content: [UInt8], for service: DatagramService, to receiver: NodeID) -> [UInt8] {
         precondition(content.count <= Datagram.longest, "\(content.count) bytes do not fit one datagram")
         var writer = ByteWriter(capacity: Self.longestHead + content.count + 16)
@@ -103,7 +102,7 @@ public struct DatagramSeal: Sendable {
         return writer.take()
     }
 
-    /// What a datagram holds.
+    /// Verifies and decodes an incoming datagram.
     public func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRefusal) -> Datagram {
         guard bytes.count <= Self.longestDatagram, let version = bytes.first else { throw .malformed }
         guard version == Self.version else { throw .version }
@@ -130,7 +129,7 @@ public struct DatagramSeal: Sendable {
         )
         return keys.contains { key in
             let tag = key.tag(of: body)
-            // In one piece, so that the time it takes tells nothing of how much was right.
+            // Compare in constant time, so that timing does not reveal how much of the tag matched.
             return (tag.0 ^ low) | (tag.1 ^ high) == 0
         }
     }

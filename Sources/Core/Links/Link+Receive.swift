@@ -1,10 +1,10 @@
-// What a payload that came does to a link.
+// The receive path of a link.
 
 public import Primitives
 
 extension Link {
-    /// Takes what a datagram of the peer's held. What is malformed, or meant for other processes, is counted
-    /// and changes nothing.
+    /// Handles the payload of a datagram from the peer. Payloads that are malformed or meant for another
+    /// process are counted and ignored.
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, at now: Instant, into effects: inout [Effect]
     ) {
@@ -48,7 +48,7 @@ extension Link {
         if isBound, frames.contains(where: { $0.message.rung.isAcknowledged }) { noteReceived(at: now) }
     }
 
-    /// Whether nothing is acknowledged that this process never sent to that one.
+    /// Returns false if the header acknowledges a message that this process never sent to the peer's process.
     private func isPossible(_ header: LinkHeader) -> Bool {
         guard header.target == incarnation else { return true }
         if let peer, header.source < peer { return true }
@@ -60,7 +60,7 @@ extension Link {
         return header.next + bit < end
     }
 
-    /// The peer's process has answered this one for the first time.
+    /// Handles the first response from a process of the peer.
     private mutating func meet(_ process: UInt64, into effects: inout [Effect]) {
         let isRestart = peer != nil
         peer = process
@@ -83,7 +83,7 @@ extension Link {
         acknowledgeAt = .never
     }
 
-    /// Closes what the peer says it has.
+    /// Completes the messages that the header acknowledges.
     private mutating func settle(_ header: LinkHeader, at now: Instant, into effects: inout [Effect]) {
         var sample: Instant.Span?
         var bytes = 0
@@ -111,11 +111,11 @@ extension Link {
         if let sample { trips.note(sample) }
         congestion.acknowledge(bytes, most: options.mostUnderWay)
         raiseBase()
-        // Something later came, the first open one didn't: it may be lost.
+        // A later message was acknowledged but the oldest one was not, so it may be lost.
         if header.bitmap.contains(where: { $0 != 0 }) { review(at: now) }
     }
 
-    /// Takes a message of the perfect rung or above, unless it came before.
+    /// Handles a perfect or FIFO message, and drops duplicates.
     private mutating func take(_ frame: LinkFrame, into effects: inout [Effect]) {
         let (number, message) = (frame.number, frame.message)
         var isDuplicate = reception.has(number)
@@ -153,8 +153,8 @@ extension Link {
         effects.append(.deliver(message))
     }
 
-    /// Every second payload, and what shows a gap, is acknowledged at once (RFC 5681, section 4.2); others
-    /// may wait for company.
+    /// Acknowledges every second payload and any gap immediately (RFC 5681, section 4.2). Otherwise the
+    /// acknowledgement is delayed, so that it can be piggybacked.
     private mutating func noteReceived(at now: Instant) {
         unacknowledged += 1
         let isUrgent = unacknowledged >= 2 || reception.hasGap

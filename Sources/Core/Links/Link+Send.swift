@@ -1,9 +1,9 @@
-// What a link sends, and when it sends it again.
+// The send and retransmission path of a link.
 
 public import Primitives
 
 extension Link {
-    /// Makes the datagrams that are to leave now.
+    /// Emits the datagrams that are ready to be sent.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         var payload = ByteWriter()
         for message in unbound {
@@ -34,12 +34,12 @@ extension Link {
 
     private mutating func begin(_ payload: inout ByteWriter, target: UInt64, asks: Bool = false) {
         payload = ByteWriter(capacity: Datagram.longest)
-        // Another process than the known one has sent nothing yet, and nothing was sent to it.
+        // Nothing has been exchanged yet with any process other than the known one.
         let isKnown = target == peer
         LinkHeader.write(
             asks: asks, source: incarnation, target: target, floor: isKnown ? base : 1,
             isKnown ? reception : Reception(), to: &payload)
-        // What is sent with any payload needs none of its own.
+        // Every payload carries an acknowledgement, so no separate one is needed.
         if isKnown {
             unacknowledged = 0
             acknowledgeAt = .never
@@ -61,7 +61,7 @@ extension Link {
         LinkFrame.write(message.rung, kind: message.kind, place: place, message.bytes, to: &payload)
     }
 
-    /// Tells the peer of this process if it asked, or if messages wait for it to be known.
+    /// Sends a hello in reply to the peer's, or because messages are waiting for the handshake.
     private mutating func greet(at now: Instant, into effects: inout [Effect]) {
         var payload = ByteWriter()
         if let process = greets {
@@ -100,7 +100,7 @@ extension Link {
         waitingFrom = 0
     }
 
-    /// Sends again what is taken for lost.
+    /// Retransmits the messages that are considered lost.
     private mutating func sendAgain(
         at now: Instant, _ payload: inout ByteWriter, into effects: inout [Effect]
     ) {
@@ -143,16 +143,15 @@ extension Link {
         }
     }
 
-    /// Between a span and a quarter more, so that many nodes' retransmissions do not meet.
+    /// Adds up to 25 % of random jitter, so that the retransmissions of many nodes do not synchronize.
     private mutating func jittered(_ span: Instant.Span) -> Instant.Span {
         span + random.next(in: .zero..<Instant.Span(nanoseconds: max(1, span.nanoseconds / 4)))
     }
 
-    // MARK: Time
+    // MARK: Timers
 
-    /// Finds the open messages that are lost: their time-out has come, or what left clearly later has arrived
-    /// (RFC 8985, section 6.2). Of those whose time-out has come no more than a window's worth is sent at
-    /// once.
+    /// Marks an in-flight message as lost if it has timed out, or if one sent clearly later was acknowledged
+    /// (RFC 8985, section 6.2). At most one congestion window of them is retransmitted at once.
     mutating func review(at now: Instant) {
         var budget = congestion.bytes
         var earliest = Instant.never
@@ -178,7 +177,7 @@ extension Link {
         reviewAt = earliest
     }
 
-    /// Gives up what has run out of time.
+    /// Drops the messages that have expired.
     mutating func expire(at now: Instant, into effects: inout [Effect]) {
         var earliest = Instant.never
         for number in base..<next {

@@ -1,39 +1,41 @@
-// The ladder of links (Cachin, Guerraoui and Rodrigues, chapter 2): what datagrams don't promise is made of
-// retransmission, acknowledgement and numbers, as a value that is told what came and what time it is.
+// Fair-loss, stubborn, perfect and FIFO links (Cachin, Guerraoui and Rodrigues, chapter 2), built on
+// datagrams with retransmissions, acknowledgements and sequence numbers. A link is a state machine without
+// I/O.
 
 public import Primitives
 
-/// This node's end of the way to one peer, in both directions and for all rungs.
+/// This node's end of the link to one peer, for both directions and all delivery guarantees.
 ///
-/// Whoever owns it sends what it says as datagrams, calls ``wake(at:into:)`` when ``deadline`` has come, and
-/// ``flush(at:into:)`` at the end of each turn in which anything else was called: messages of one turn share
-/// datagrams.
+/// The owner sends the emitted datagrams and calls ``wake(at:into:)`` at ``deadline``. It calls
+/// ``flush(at:into:)`` at the end of each event loop iteration that used the link, so that the iteration's
+/// messages share datagrams.
 public struct Link: Sendable {
-    /// Bytes of a message at most.
+    /// The maximum message size, in bytes.
     public static let longestMessage = 1_024
 
-    /// With fewer messages under way no later one shows that one is lost, and they are not what fills a way:
-    /// so often one of them is sent before its time-out begins to double. As Linux does for thin TCP streams
-    /// (`tcp_thin_linear_timeouts`).
+    /// With fewer messages in flight than the threshold, later acknowledgements can't reveal a loss, and the
+    /// messages can't congest the link. Their timeout then starts doubling only after this many attempts, as
+    /// with Linux's `tcp_thin_linear_timeouts`.
     static let thin = 4, steadyAttempts = 6
 
-    /// What is to be done, or what became of a message; the number is the one that `send` gave it.
+    /// An action for the owner to perform, or the outcome of a message, identified by the number that `send`
+    /// returned.
     public enum Effect: Equatable, Sendable {
         /// Send a datagram with this content.
         case transmit([UInt8])
-        /// Take a message.
+        /// Deliver a message to the application.
         case deliver(LinkMessage)
-        /// A perfect, FIFO or stubborn message was sent again, so many times by now with the first one.
+        /// A perfect, FIFO or stubborn message was retransmitted. `attempts` includes the first transmission.
         case repeated(UInt64, attempts: Int)
-        /// The peer's process has the message.
+        /// The peer's process has received the message.
         case acknowledged(UInt64)
-        /// The message's time is over. If it was sent meanwhile, nobody here knows whether the peer has it;
-        /// if not, it has not, and never will.
+        /// The message expired. If it was sent, the peer may or may not have it; otherwise the peer will
+        /// never receive it.
         case expired(UInt64, wasSent: Bool)
-        /// The peer restarted before it acknowledged the message: nobody here knows whether its last process
-        /// had it; the new one has not, and never will.
+        /// The peer restarted before acknowledging the message. Its previous process may have received it;
+        /// the new one never will.
         case lost(UInt64)
-        /// The peer's process has answered: the first one that did, or another one than before.
+        /// A first or restarted process of the peer has responded.
         case connected(LinkCause, incarnation: UInt64)
     }
 
@@ -45,13 +47,13 @@ public struct Link: Sendable {
         var expires: Instant
     }
 
-    /// A message that was sent under a number of the link's.
+    /// An in-flight message that has a sequence number.
     struct Slot: Sendable {
         var message: Outgoing
         var sent: Instant
         var due: Instant
         var attempts = 0
-        /// It is sent again with the next datagrams.
+        /// Whether the message is retransmitted in the next flush.
         var isLost = false
     }
 
@@ -61,13 +63,13 @@ public struct Link: Sendable {
         var attempts = 0
     }
 
-    /// This process.
+    /// This process's incarnation number.
     public let incarnation: UInt64
-    /// How it goes about it.
+    /// The settings.
     public let options: LinkOptions
-    /// What happened so far.
+    /// The counters since the link was created.
     public internal(set) var counters = LinkCounters()
-    /// The peer's process; nil until it has answered this one.
+    /// The incarnation of the peer's process, or nil until it has responded to this one.
     public internal(set) var peer: UInt64?
 
     var random: SeededGenerator
@@ -76,18 +78,19 @@ public struct Link: Sendable {
     var waitingFrom = 0
     var unbound: [Outgoing] = []
     var stubborn: [Stubborn] = []
-    /// Messages from `base` up to `next` that are still open, each at its number modulo the window.
+    /// The unacknowledged messages in `base..<next`, indexed by sequence number modulo the window size.
     var slots: [Slot?]
     var base: UInt64 = 1, next: UInt64 = 1
     var openCount = 0, openBytes = 0
     var heldBytes = 0
     var trips = RoundTrips()
     var congestion = CongestionWindow()
-    /// When the latest message left that was sent once and acknowledged.
+    /// The send time of the latest message that was acknowledged without a retransmission.
     var latestAcknowledged = Instant(nanoseconds: .min)
     var reviewAt = Instant.never, expiryAt = Instant.never, stubbornAt = Instant.never
     var lostCount = 0
-    /// What the peer said last of its own; while it is below ``base``, the peer waits for what was given up.
+    /// The next sequence number that the peer expects. While it is below ``base``, the peer is waiting for
+    /// expired messages.
     var peerNext: UInt64 = 1
     var floorAt = Instant.never
     var floorAttempts = 0
@@ -95,32 +98,32 @@ public struct Link: Sendable {
     var reception = Reception()
     var unacknowledged = 0
     var acknowledgeAt = Instant.never
-    /// The process to tell about this one.
+    /// The peer process that is owed a hello.
     var greets: UInt64?
     var helloAt = Instant(nanoseconds: .min)
     var hellos = 0
 
-    /// Begins without knowing whether the peer is there.
+    /// Creates an unconnected link.
     ///
     /// - Parameters:
-    ///   - incarnation: Greater for every process that this node runs, as its wall clock at the start is; not
-    ///     0.
-    ///   - seed: Decides how far retransmissions are spread.
+    ///   - incarnation: Must be nonzero and increase with every restart of this node, e.g. the wall-clock
+    ///     time at startup.
+    ///   - seed: The seed for retransmission jitter.
     public init(incarnation: UInt64, options: LinkOptions = LinkOptions(), seed: UInt64) {
-        precondition(incarnation > 0, "incarnation 0 stands for none")
+        precondition(incarnation > 0, "incarnation 0 is reserved")
         self.incarnation = incarnation
         self.options = options
         random = SeededGenerator(seed: seed)
         slots = [Slot?](repeating: nil, count: Reception.window)
     }
 
-    /// Whether the peer's process has answered this one: perfect and FIFO messages leave from then on.
+    /// Whether the peer's process has responded to this one. Perfect and FIFO messages wait until it has.
     public var state: LinkState { peer == nil ? .unknown : .connected }
 
-    /// The smoothed round trip; nil until there was one.
+    /// The smoothed round-trip time, or nil before the first sample.
     public var roundTrip: Instant.Span? { trips.smoothed }
 
-    /// Messages that were neither acknowledged nor given up, and their bytes.
+    /// The number and total size of the messages that are queued or in flight.
     public var load: (messages: Int, bytes: Int) {
         (waiting.count - waitingFrom + unbound.count + stubborn.count + openCount, heldBytes)
     }
@@ -133,14 +136,14 @@ public struct Link: Sendable {
         return earliest
     }
 
-    /// Sends a message and answers the number under which its outcome is told; over fair-loss nothing is
-    /// told. It leaves with the next ``flush(at:into:)``.
+    /// Queues a message for the next ``flush(at:into:)``, and returns the number under which its outcome is
+    /// reported. Fair-loss messages have no reported outcome.
     ///
     /// - Parameters:
-    ///   - kind: Tells the receiver whom it is for.
-    ///   - expires: A perfect or FIFO message that is not acknowledged by then is given up; a stubborn one is
-    ///     sent until then.
-    /// - Throws: A refusal; nothing has changed then but a counter.
+    ///   - kind: Identifies the handler on the receiving node.
+    ///   - expires: When an unacknowledged perfect or FIFO message is dropped, or a stubborn one stops being
+    ///     resent.
+    /// - Throws: ``LinkRejection``. Only a counter has changed in that case.
     public mutating func send(
         _ bytes: [UInt8], kind: UInt8, on rung: LinkRung, expires: Instant, at now: Instant
     ) throws(LinkRefusal) -> UInt64 {
@@ -171,24 +174,25 @@ public struct Link: Sendable {
         return load.messages >= options.mostMessages || load.bytes + count > options.mostBytes ? .full : nil
     }
 
-    /// Sends a stubborn message no more; false if it is none, or not sent any more.
+    /// Stops resending a stubborn message. Returns false if no such message is active.
     public mutating func stop(_ number: UInt64) -> Bool {
         guard let place = stubborn.firstIndex(where: { $0.message.number == number }) else { return false }
         heldBytes -= stubborn.remove(at: place).message.bytes.count
         return true
     }
 
-    /// Does what is due. Calling it too early does nothing; its datagrams leave with the next flush.
+    /// Runs the timers that are due. An early call does nothing. Any resulting datagrams are sent by the next
+    /// flush.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
         if expiryAt <= now { expire(at: now, into: &effects) }
         if openCount > 0, reviewAt <= now { review(at: now) }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     func place(of number: UInt64) -> Int { Int(number % UInt64(Reception.window)) }
 
-    /// Takes a message out that is settled one way or the other.
+    /// Removes and returns an in-flight message that was acknowledged or abandoned.
     mutating func close(_ number: UInt64) -> Slot? {
         guard let slot = slots[place(of: number)] else { return nil }
         slots[place(of: number)] = nil
@@ -199,7 +203,7 @@ public struct Link: Sendable {
         return slot
     }
 
-    /// Below the first open message nothing is sent any more.
+    /// Advances ``base`` to the oldest in-flight message.
     mutating func raiseBase() {
         while base < next, slots[place(of: base)] == nil { base += 1 }
     }

@@ -1,25 +1,27 @@
-// What one datagram of a link holds, byte by byte. The layout is in this target's documentation.
+// The binary encoding of a link's payload. The layout is described in this target's documentation.
 
 internal import Primitives
 
-/// What stands before the messages.
+/// The header that precedes the messages in a payload.
 struct LinkHeader: Equatable {
     private static let version: UInt8 = 1
     private static let asking: UInt8 = 0x80
-    /// No number of a message reaches this: so nothing that is reckoned with them overflows.
+    /// The exclusive upper bound on sequence numbers, which prevents arithmetic overflow.
     private static let bound: UInt64 = 1 << 62
-    /// With the longest bitmap.
+    /// The size of a header with a full bitmap.
     static let longest = 1 + 8 + 8 + 9 + 9 + 1 + Reception.window / 8
 
-    /// Whether the sender wants an acknowledgement, although no message is in it.
+    /// Whether the sender requests an acknowledgement even though the payload has no messages.
     var asks: Bool
-    /// The sender's process, and the receiver's as the sender knows it; 0 if it doesn't.
+    /// The incarnations of the sender and the receiver. The latter is 0 if the sender does not know it.
     var source, target: UInt64
-    /// The sender sends no number below this any more.
+    /// The sender will not send any sequence number below this one again.
     var floor: UInt64
-    /// The sender has, or will never get, all numbers below this.
+    /// The cumulative acknowledgement: the sender has received or skipped all sequence numbers below this
+    /// one.
     var next: UInt64
-    /// Bit n, least significant first: the sender has `next + n` too.
+    /// The selective acknowledgements. Bit n, least significant first, is set if the sender has received
+    /// `next + n`.
     var bitmap: ArraySlice<UInt8>
 
     init(from reader: inout ByteReader) throws(ByteReaderError) {
@@ -51,7 +53,7 @@ struct LinkHeader: Equatable {
 
 /// One message in a datagram.
 struct LinkFrame: Equatable {
-    /// Its place among the messages of its rung; 0 over fair-loss, where there is none.
+    /// The sequence number. It is 0 for fair-loss messages, which have none.
     var number: UInt64
     var message: LinkMessage
 
@@ -80,6 +82,6 @@ struct LinkFrame: Equatable {
         writer.sized(bytes)
     }
 
-    /// The bytes of a frame at most.
+    /// Returns the maximum size of a frame with `count` bytes of content.
     static func longest(_ count: Int) -> Int { 2 + 10 + 2 + count }
 }

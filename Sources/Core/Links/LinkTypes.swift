@@ -1,100 +1,100 @@
-// The words of the ladder of links: what is sent, what may be refused, what comes of it, and how much.
+// The guarantees, errors, options and counters of links.
 
 public import Primitives
 
-/// What a link promises of one message (Cachin, Guerraoui and Rodrigues, sections 2.4.2 to 2.4.4 and 3.9.2).
-/// Each rung stands on the one before it.
+/// The delivery guarantee for a message on a link (Cachin, Guerraoui and Rodrigues, sections 2.4.2 to 2.4.4
+/// and 3.9.2). Each one builds on the previous one.
 public enum LinkRung: UInt8, Sendable, CaseIterable {
-    /// Sent once: it may be lost, come twice, or late.
+    /// Sent once. The message may be lost, duplicated or delayed.
     case fairLoss = 0
-    /// Sent again and again until it expires or is stopped: delivered at least once, and then again.
+    /// Resent until it expires or is stopped. The message is delivered at least once, and usually many times.
     case stubborn = 1
-    /// Sent until it is acknowledged: delivered exactly once while both processes live.
+    /// Resent until it is acknowledged. The message is delivered exactly once unless either process crashes.
     case perfect = 2
-    /// As ``perfect``, and after whatever was sent before it over ``perfect`` and ``fifo``.
+    /// Like ``perfect``, and delivered after all earlier ``perfect`` and ``fifo`` messages.
     case fifo = 3
 
     /// Whether the receiver acknowledges it and drops duplicates.
     public var isAcknowledged: Bool { rawValue >= LinkRung.perfect.rawValue }
 }
 
-/// A message that came over a link.
+/// A message received over a link.
 public struct LinkMessage: Equatable, Sendable {
-    /// The promise under which it was sent.
+    /// The guarantee with which it was sent.
     public var rung: LinkRung
-    /// Whom it is for, in the users' own numbering.
+    /// Identifies the handler. The values are defined by the link's users.
     public var kind: UInt8
-    /// What was sent; a part of the payload that it came in.
+    /// The content, as a slice of the received payload.
     public var bytes: ArraySlice<UInt8>
 }
 
-/// Why a message can't be sent.
+/// The reason why a message can't be sent.
 public enum LinkRefusal: Error, Equatable, Sendable {
-    /// Longer than ``Link/longestMessage``.
+    /// The message exceeds ``Link/maxMessageBytes``.
     case tooLong
-    /// As many messages or bytes wait as may: the peer is slow, far, or not there.
+    /// The send queue is full, because the peer is slow, distant or down.
     case full
-    /// Its time is over already.
+    /// The expiry time has already passed.
     case expired
 }
 
-/// How a link goes about it.
+/// The settings of a ``Link``.
 public struct LinkOptions: Sendable, Equatable {
-    /// Messages that wait or are under way, and their bytes.
+    /// The maximum number and total size of the messages that are queued or in flight.
     public var mostMessages = 4_096, mostBytes = 1 << 20
-    /// Bytes under way at most.
+    /// The maximum number of bytes in flight.
     public var mostUnderWay = 128 << 10
-    /// Bytes of messages that came before their predecessors.
+    /// The maximum total size of the buffered messages that arrived out of order.
     public var mostHeldBytes = 256 << 10
-    /// Until a round trip was measured it is taken to last so long.
+    /// The retransmission timeout before the first round trip has been measured.
     public var firstTimeout = Instant.Span.milliseconds(200)
-    /// Bounds of the retransmission timeout. RFC 6298 asks for a second at least; within a data centre that
-    /// would be a hundred round trips.
+    /// The bounds of the retransmission timeout. RFC 6298 recommends at least one second, which would be a
+    /// hundred round trips within a data centre.
     public var shortestTimeout = Instant.Span.milliseconds(20), longestTimeout = Instant.Span.seconds(2)
-    /// An acknowledgement waits so long for a message that it can go with.
+    /// How long an acknowledgement waits for an outgoing message to piggyback on.
     public var acknowledgementDelay = Instant.Span.milliseconds(2)
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 }
 
-/// What happened to the messages of one rung.
+/// The message counters for one delivery guarantee.
 public struct RungCounters: Sendable, Equatable {
-    /// Messages that were sent for the first time, and transmissions of them after that.
+    /// First transmissions, and retransmissions.
     public var sent: UInt64 = 0, retransmitted: UInt64 = 0
-    /// Messages that the peer has, as it says.
+    /// Messages that the peer acknowledged.
     public var acknowledged: UInt64 = 0
-    /// Messages whose time was over before they were acknowledged, and those of which a restart of the peer
-    /// left open whether it had them.
+    /// Messages that expired unacknowledged, and messages whose outcome is unknown because the peer
+    /// restarted.
     public var expired: UInt64 = 0, lost: UInt64 = 0
-    /// Messages that were handed over here.
+    /// Messages delivered on this node.
     public var delivered: UInt64 = 0
-    /// Messages that came once more and were dropped, and those that came before an earlier one.
+    /// Duplicates that were dropped, and messages that arrived out of order.
     public var duplicates: UInt64 = 0, reordered: UInt64 = 0
-    /// Messages that a caller wanted to send and that were refused.
+    /// Messages that `send` rejected.
     public var refused: UInt64 = 0
 }
 
-/// What happened on one link.
+/// The counters of one link.
 public struct LinkCounters: Sendable, Equatable {
     private var rungs = [RungCounters](repeating: RungCounters(), count: LinkRung.allCases.count)
-    /// Payloads that were made, and that were taken.
+    /// Payloads sent and received.
     public var payloadsSent: UInt64 = 0, payloadsReceived: UInt64 = 0
-    /// Payloads that no link makes.
+    /// Malformed payloads.
     public var malformed: UInt64 = 0
-    /// Payloads of an earlier process of the peer's, and those for another process of this node's.
+    /// Payloads from an earlier process of the peer, and payloads addressed to another process of this node.
     public var stale: UInt64 = 0, misaddressed: UInt64 = 0
-    /// Messages that had come too early and found no room; the peer sends them again.
+    /// Out-of-order messages dropped because the buffer was full. The peer retransmits them.
     public var overflows: UInt64 = 0
-    /// Messages that had come before their predecessors when the peer's process ended: they were dropped.
+    /// Buffered out-of-order messages that were dropped when the peer restarted.
     public var abandoned: UInt64 = 0
     /// Restarts of the peer.
     public var restarts: UInt64 = 0
 
-    /// Nothing has happened.
+    /// Creates zeroed counters.
     public init() {}
 
-    /// The counters of one rung.
+    /// The counters for one delivery guarantee.
     public subscript(rung: LinkRung) -> RungCounters {
         get { rungs[Int(rung.rawValue)] }
         _modify { yield &rungs[Int(rung.rawValue)] }

@@ -1,26 +1,26 @@
-// Messages that are longer than those of a link: cut into parts, and put together again.
+// Fragmentation and reassembly of messages that exceed a link's message size.
 
 internal import Primitives
 
-/// Cuts what one node sends to another into messages of a link.
+/// Splits a large message into fragments that each fit into a link message.
 public enum Parcel {
-    /// The process's number for it, its place among the parts, how many there are.
+    /// The header holds the message number, the fragment index and the fragment count.
     static let headerBytes = 8 + 2 + 2
-    /// Bytes of a part at most.
+    /// The maximum content size of a fragment, in bytes.
     static let partBytes = Link.longestMessage - headerBytes
-    /// Parts at most: so the longest parcel has this many times about a kilobyte.
+    /// The maximum number of fragments per message. Each holds about a kilobyte.
     public static let mostParts = 256
-    /// Bytes of a parcel at most.
+    /// The maximum message size, in bytes.
     public static let longest = partBytes * mostParts
-    /// Bytes of a parcel that goes in one part.
+    /// The maximum size of a message that needs only one fragment.
     public static let longestSingle = partBytes
 
-    /// In how many parts a parcel of so many bytes goes.
+    /// Returns the number of fragments for a message of this length.
     public static func partCount(_ length: Int) -> Int { max(1, (length + partBytes - 1) / partBytes) }
 
-    /// The parts, in their order; none if it is too long.
+    /// Returns a message's fragments in order, or none if it is too long.
     ///
-    /// - Parameter number: Another one for each parcel of a process.
+    /// - Parameter number: Must be unique among this process's messages.
     public static func parts(of bytes: [UInt8], number: UInt64) -> [[UInt8]] {
         guard bytes.count <= longest else { return [] }
         let count = partCount(bytes.count)
@@ -35,12 +35,12 @@ public enum Parcel {
     }
 }
 
-/// Puts together the parcels of one peer. Parts may come in any order, and more than once; what was put
-/// together once and came in one part is told again if it comes again.
+/// Reassembles the fragmented messages of one peer. Fragments may be reordered or duplicated. A duplicate of
+/// a single-fragment message is returned again.
 ///
-/// What lacks a part for good gives way to later parcels: over perfect links a part is missing only if it
-/// expired, and no more parts than a link's window are under way, so nothing that is still to be completed
-/// is dropped as long as ``most`` parcels have more parts than that.
+/// Incomplete messages are evicted by newer ones. On a perfect link, a fragment is missing for good only if
+/// it expired, and at most one window of fragments is in flight. So no message that could still complete is
+/// evicted, as long as ``maxIncomplete`` messages have more fragments than the window.
 public struct Parcels: Sendable {
     private struct Open: Sendable {
         var number: UInt64
@@ -48,17 +48,17 @@ public struct Parcels: Sendable {
         var missing: Int
     }
 
-    /// Incomplete parcels at most.
+    /// The maximum number of incomplete messages.
     static let most = Reception.window
 
     private var open: [Open] = []
-    /// Parcels that were given up, and parts that no sender makes.
+    /// The number of evicted incomplete messages, and of malformed fragments.
     public private(set) var abandoned: UInt64 = 0, malformed: UInt64 = 0
 
-    /// Nothing has come.
+    /// Creates an empty reassembler.
     public init() {}
 
-    /// Takes a part; answers the parcel that it completes.
+    /// Adds a fragment, and returns the message if it is now complete.
     public mutating func receive(_ bytes: ArraySlice<UInt8>) -> [UInt8]? {
         var reader = ByteReader(bytes)
         do throws(ByteReaderError) {

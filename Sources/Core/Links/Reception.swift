@@ -1,37 +1,37 @@
-// What came over a link from one process of the peer's: which numbers, and what waits for its predecessors.
+// The receive state of a link for one process of the peer.
 
 internal import Primitives
 
-/// The numbers of the messages that came, and the messages that came too early for their rung.
+/// The sequence numbers received so far, and the FIFO messages that are waiting for their predecessors.
 struct Reception: Sendable {
-    /// Numbers beyond the first missing one that can be remembered.
+    /// The number of sequence numbers that are tracked from the first missing one.
     static let window = 768
     private static let words = window / 64
 
-    /// Everything below is known: it came, or will never be sent again.
+    /// All lower sequence numbers were received or will never be sent again.
     private(set) var next: UInt64 = 1
-    /// Bit n: `next + n` came.
+    /// Bit n is set if `next + n` was received.
     private var came = [UInt64](repeating: 0, count: words)
     private var highest: UInt64 = 0
     private var held: [UInt64: LinkMessage] = [:]
-    /// No number below waits in ``held``.
+    /// ``held`` contains no sequence number below this one.
     private var released: UInt64 = 1
     private(set) var heldBytes = 0
 
-    /// Whether a number within the window has come.
+    /// Returns whether a sequence number within the window was received.
     func has(_ number: UInt64) -> Bool {
         guard number >= next else { return true }
         let place = Int(number - next)
         return came[place >> 6] >> UInt64(place & 63) & 1 == 1
     }
 
-    /// Whether nothing is missing below what came.
+    /// Whether a sequence number below the highest received one is missing.
     var hasGap: Bool { highest >= next }
 
-    /// Whether a later number has come already.
+    /// Returns whether a higher sequence number was already received.
     func isBelowHighest(_ number: UInt64) -> Bool { number < highest }
 
-    /// Takes note of a number. It must be less than ``window`` above ``next``, if it is not below.
+    /// Records a sequence number, which must be below ``next`` plus ``window``.
     mutating func note(_ number: UInt64) {
         guard number >= next else { return }
         highest = max(highest, number)
@@ -44,14 +44,14 @@ struct Reception: Sendable {
         advance()
     }
 
-    /// Keeps a message that came too early.
+    /// Buffers a message that arrived out of order.
     mutating func hold(_ message: LinkMessage, as number: UInt64) {
-        // In memory of its own: a slice would keep the whole payload.
+        // Copy the bytes, because a slice would retain the whole payload.
         held[number] = LinkMessage(rung: message.rung, kind: message.kind, bytes: Array(message.bytes)[...])
         heldBytes += message.bytes.count
     }
 
-    /// The peer sends nothing below `floor` any more.
+    /// Skips the sequence numbers below `floor`, which the peer will not send again.
     mutating func skip(to floor: UInt64) {
         guard floor > next else { return }
         shift(by: floor - next)
@@ -82,11 +82,11 @@ struct Reception: Sendable {
         }
     }
 
-    /// The messages whose predecessors are all known, in order.
+    /// Removes and returns, in order, the buffered messages that no longer have missing predecessors.
     mutating func release() -> [LinkMessage] {
         defer { released = next }
         guard !held.isEmpty else { return [] }
-        // Whichever way is shorter: the floor may have leapt far ahead.
+        // Scan whichever set is smaller, because the floor may have jumped far ahead.
         let ready =
             next - released <= UInt64(Self.window)
             ? (released..<next).filter { held[$0] != nil } : held.keys.filter { $0 < next }.sorted()
@@ -97,10 +97,10 @@ struct Reception: Sendable {
         }
     }
 
-    /// How many messages wait for their predecessors.
     var heldCount: Int { held.count }
 
-    /// ``came`` byte by byte, least significant first, without the zeros at the end.
+    /// Writes ``received`` as a length-prefixed bitmap, least significant byte first, without trailing zero
+    /// bytes.
     func writeBitmap(to writer: inout ByteWriter) {
         guard hasGap else { return writer.byte(0) }
         let last = came.lastIndex { $0 != 0 } ?? 0

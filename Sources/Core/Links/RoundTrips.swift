@@ -1,14 +1,14 @@
-// How long a message and its acknowledgement take, and how much may be under way meanwhile.
+// Round-trip time estimation and congestion control.
 
 internal import Primitives
 
-/// Round trips as TCP measures them (RFC 6298): the smoothed time and its mean deviation.
+/// Estimates the smoothed round-trip time and its mean deviation, as TCP does (RFC 6298).
 struct RoundTrips: Sendable {
     private(set) var smoothed: Instant.Span?
     private var deviation = Instant.Span.zero
 
-    /// A message that was sent once only was acknowledged after this time. Of one that was sent again nobody
-    /// knows which of the copies was meant (Karn and Partridge 1987).
+    /// Adds a sample. It must come from a message that was sent only once, because the acknowledgement of a
+    /// retransmitted message is ambiguous (Karn and Partridge 1987).
     mutating func note(_ sample: Instant.Span) {
         let sample = Instant.Span(nanoseconds: max(0, sample.nanoseconds))
         guard let smoothed else {
@@ -22,7 +22,7 @@ struct RoundTrips: Sendable {
             nanoseconds: smoothed.nanoseconds + (sample.nanoseconds - smoothed.nanoseconds) / 8)
     }
 
-    /// After so long a message that was sent `attempts` times is sent again.
+    /// Returns the retransmission timeout for a message that was sent `attempts` times.
     func timeout(attempts: Int, _ options: LinkOptions) -> Instant.Span {
         let first = smoothed.map { $0 + deviation * 4 + options.acknowledgementDelay } ?? options.firstTimeout
         let bounded = max(options.shortestTimeout, min(first, options.longestTimeout))
@@ -30,16 +30,16 @@ struct RoundTrips: Sendable {
         return min(Instant.Span(nanoseconds: doubled), options.longestTimeout)
     }
 
-    /// Messages overtake each other by so much without one being lost (RFC 8985, section 6.2).
+    /// The amount of reordering that is tolerated before a message counts as lost (RFC 8985, section 6.2).
     var reordering: Instant.Span {
         max(Instant.Span(nanoseconds: (smoothed?.nanoseconds ?? 0) / 4), .milliseconds(1))
     }
 }
 
-/// How many bytes may be under way: more with every acknowledgement, half as many after a loss (RFC 5681 in
-/// the small; RFC 8085, section 3.1 asks it of whoever uses UDP).
+/// The number of bytes allowed in flight. It grows with each acknowledgement and halves after a loss. This is
+/// a simplified RFC 5681, as RFC 8085, section 3.1 requires of UDP applications.
 struct CongestionWindow: Sendable {
-    /// As in RFC 6928, ten datagrams to begin with; two always.
+    /// The window starts at ten datagrams (RFC 6928) and never drops below two.
     private static let first = 10 * Datagram.longest, least = 2 * Datagram.longest
 
     private(set) var bytes = Self.first
@@ -50,7 +50,8 @@ struct CongestionWindow: Sendable {
         bytes = min(most, bytes + (bytes < threshold ? count : max(1, count * Datagram.longest / bytes)))
     }
 
-    /// A message that left at `sent` was lost. What left before the last reduction tells nothing new.
+    /// Handles the loss of a message sent at `sent`. Messages sent before the last reduction do not reduce
+    /// the window again.
     mutating func lose(sent: Instant, at now: Instant) {
         if let reducedAt, sent <= reducedAt { return }
         reducedAt = now

@@ -1,14 +1,14 @@
-// Which messages of whom have come, in bounded memory.
+// Duplicate detection for broadcast messages, in bounded memory.
 
 internal import Primitives
 
-/// Numbers of one process: all up to some, and single ones beyond.
+/// The sequence numbers seen from one process: all up to `floor`, plus individual ones above it.
 struct SeenNumbers: Sendable {
     private(set) var floor: UInt64 = 0
     private var beyond: Set<UInt64> = []
 
-    /// Takes note of a number: false if it was there. With more than `most` beyond a gap, the gap is taken
-    /// for seen: what would fill it is never taken, but nothing is taken twice.
+    /// Records a number, and returns false if it was already seen. If more than `limit` numbers lie beyond a
+    /// gap, the gap is treated as seen, so a message may be skipped but is never accepted twice.
     mutating func insert(_ number: UInt64, most: Int) -> Bool {
         guard number > floor, beyond.insert(number).inserted else { return false }
         if beyond.count > most, let least = beyond.min() { floor = least - 1 }
@@ -17,9 +17,9 @@ struct SeenNumbers: Sendable {
     }
 }
 
-/// Numbers by kind, origin and process.
+/// The sequence numbers seen, by kind, origin and process.
 struct SeenMessages: Sendable {
-    /// Processes of a node's that are remembered.
+    /// The number of processes remembered per node.
     static let mostProcesses = 4
 
     private struct Stream: Hashable {

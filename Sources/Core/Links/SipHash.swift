@@ -3,11 +3,11 @@
 
 import Primitives
 
-/// A key of 128 bits that all nodes of a cluster share, and that nobody else knows.
+/// A secret 128-bit key that all nodes of a cluster share.
 public struct SharedKey: Sendable, Equatable {
     let low, high: UInt64
 
-    /// Reads 32 hexadecimal digits, as `openssl rand -hex 16` writes them. Nil if it is anything else.
+    /// Parses 32 hexadecimal digits, as printed by `openssl rand -hex 16`. Returns nil for any other text.
     public init?(hexadecimal text: some StringProtocol) {
         let digits = Array(text.utf8)
         guard digits.count == 32 else { return nil }
@@ -31,7 +31,7 @@ public struct SharedKey: Sendable, Equatable {
         [low, high].flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
     }
 
-    /// What shows a peer that the sender of a request knows the key, in hexadecimal digits.
+    /// A hexadecimal token that proves to a peer that the sender of a request has the key.
     public var proof: String {
         let tag = tag(of: unsafe Array("requests between nodes".utf8).span.bytes)
         return hexadecimal(tag.0, digits: 16) + hexadecimal(tag.1, digits: 16)
@@ -46,7 +46,7 @@ public struct SharedKey: Sendable, Equatable {
         }
     }
 
-    /// The tag of a message.
+    /// Returns the authentication tag of a message.
     func tag(of message: RawSpan) -> (UInt64, UInt64) {
         var state = SipState(low, high)
         var place = 0
@@ -66,13 +66,12 @@ public struct SharedKey: Sendable, Equatable {
     }
 }
 
-/// A number in its full width, least significant byte first. It must lie within the bytes, or the process
-/// stops.
+/// Loads a little-endian integer. Traps if it is out of bounds.
 @inline(__always)
 func littleEndian<Number: FixedWidthInteger & BitwiseCopyable>(
     _ bytes: RawSpan, at place: Int, _: Number.Type
 ) -> Number {
-    // Unsafe only in name: any bytes are a number.
+    // This is safe, because every bit pattern is a valid integer.
     Number(littleEndian: unsafe bytes.unsafeLoadUnaligned(fromByteOffset: place, as: Number.self))
 }
 

@@ -1,41 +1,44 @@
-// The ladder of links as local states, steps and messages.
+// The states, transitions and messages of links.
 
 public import Primitives
 
-/// What this node's end of a link knows of the peer.
+/// The connection state of this node's end of a link.
 public enum LinkState: String, SpecifiedState {
-    /// No process of the peer's has answered this one: perfect and FIFO messages wait.
+    /// The peer has not responded to this process yet, so perfect and FIFO messages wait.
     case unknown
-    /// The peer's process has answered this one.
+    /// The peer's process has responded to this one.
     case connected
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .unknown: "no process of the peer's has answered this one: perfect and FIFO messages wait"
-        case .connected: "the peer's process has answered this one: messages are sent until acknowledged"
+        case .unknown: "the peer has not responded to this process yet, so perfect and FIFO messages wait"
+        case .connected: "the peer has responded to this process; messages are resent until acknowledged"
         }
     }
 
-    /// Nobody has answered yet.
+    /// A link is initially unconnected.
     public static var initial: LinkState { .unknown }
 }
 
-/// What changes a link.
+/// The causes of a change in ``LinkState``.
 public enum LinkCause: String, SpecifiedCause {
     case answered
     case restarted
 
-    /// What has to be so.
+    /// The condition under which the transition happens.
     public var condition: String {
         switch self {
-        case .answered: "a process of the peer's has answered this one for the first time"
+        case .answered: "the peer responds to this process for the first time"
         case .restarted:
-            "a later process of the peer's has answered: what was open is lost, numbers begin anew"
+            """
+            a newer process of the peer responds; unacknowledged messages are lost, and sequence numbers \
+            restart
+            """
         }
     }
 
-    /// From which states to which it leads.
+    /// The state transitions that this cause triggers.
     public var steps: [SpecifiedStep<LinkState>] {
         switch self {
         case .answered: [.init(.unknown, .connected)]
@@ -45,7 +48,7 @@ public enum LinkCause: String, SpecifiedCause {
 }
 
 extension LinkRung: SpecifiedMessage {
-    /// What it is called in answers.
+    /// The name shown in API responses.
     public var name: String {
         switch self {
         case .fairLoss: "fair_loss"
@@ -55,19 +58,19 @@ extension LinkRung: SpecifiedMessage {
         }
     }
 
-    /// What a message of this rung is promised.
+    /// A description of the guarantee.
     public var meaning: String {
         switch self {
-        case .fairLoss: "sent once: it may be lost, come twice, or late"
-        case .stubborn: "sent again and again until it expires or is stopped: delivered at least once"
-        case .perfect: "sent until it is acknowledged: delivered exactly once while both processes live"
-        case .fifo: "as perfect, and after whatever was sent before it over perfect and fifo"
+        case .fairLoss: "sent once; may be lost, duplicated or delayed"
+        case .stubborn: "resent until it expires or is stopped; delivered at least once"
+        case .perfect: "resent until it is acknowledged; delivered exactly once unless either process crashes"
+        case .fifo: "like perfect, and delivered after all earlier perfect and fifo messages"
         }
     }
 }
 
 extension AlgorithmSpecification {
-    /// What datagrams don't promise.
+    /// The specification of links.
     public static let link = AlgorithmSpecification(
         "link", title: "Links: fair-loss, stubborn, perfect, FIFO", purpose: .foundation,
         subject: "this node's end of the link to each peer",

@@ -1,16 +1,17 @@
-/// Which batches of a peer were seen: the newest 1,024 of each of the processes that were heard last.
+/// Detects duplicate batches from a peer, by remembering the newest 1,024 batches of each of its recent
+/// processes.
 ///
-/// An HTTP client may repeat a request whose connection died, and a forwarded write must not be proposed
-/// twice. Each process of the peer (each incarnation) counts for itself, so that neither a late batch of one
-/// that has ended nor one that somebody wrote by hand gets in the way of the present one's.
+/// An HTTP client may retry a request whose connection failed, and a forwarded write must not be proposed
+/// twice. Each incarnation of the peer has its own window, so that a late batch from an old process, or a
+/// hand-written one, does not affect the current process.
 struct BatchWindow {
-    /// How many processes are remembered.
+    /// The maximum number of processes remembered.
     private static let processLimit = 8
 
-    /// The one heard last at the end.
+    /// Ordered by last contact, most recent last.
     private var processes: [Process] = []
 
-    /// False if the batch was seen, or is too old to tell.
+    /// Records a batch. Returns false if it is a duplicate or older than the window.
     mutating func insert(_ batch: UInt64, of incarnation: UInt64) -> Bool {
         if processes.last?.incarnation != incarnation {
             if let place = processes.firstIndex(where: { $0.incarnation == incarnation }) {
@@ -23,7 +24,7 @@ struct BatchWindow {
         return processes[processes.count - 1].insert(batch)
     }
 
-    /// How many later batches the process that was heard last had sent before this one of its came.
+    /// Returns how far `batch` is behind the newest batch of the most recent process.
     func lateness(of batch: UInt64) -> UInt64 {
         processes.last.map { $0.newest - min($0.newest, batch) } ?? 0
     }

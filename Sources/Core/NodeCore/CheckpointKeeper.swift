@@ -1,50 +1,49 @@
-// What is done with checkpoints, without the thread that does it: they are written from frozen keyspaces at a
-// limited rate, served to peers in parts, and those of a leader are received. All in small pieces.
+// Checkpoint I/O, without the thread that runs it: writing frozen keyspaces at a limited rate, serving
+// checkpoints to peers, and receiving them from the leader. All work is done in small chunks.
 public import Consensus
 public import Primitives
 public import Store
 public import WAL
 
-/// What a node asks of the keeper of its checkpoints.
+/// A command from a node to its ``CheckpointManager``.
 public enum CheckpointCommand: Sendable {
     /// Write this frozen state.
     indirect case write(Keyspace, SnapshotReference)
-    /// Give up the checkpoint that is being written: it holds much that is gone by now.
+    /// Abort the checkpoint being written, because much of its data has since been deleted.
     case giveUp
     /// Read a part of a checkpoint for a peer.
     case serve(PeerRequestID, LogPosition, offset: UInt64, count: UInt64)
-    /// The leader's snapshot is about to come.
+    /// Prepare to receive the leader's snapshot.
     case beginReceiving(SnapshotReference)
-    /// A part of it has come.
+    /// Store a part of the leader's snapshot.
     case receive(SnapshotReference, offset: UInt64, bytes: [UInt8], isLast: Bool)
-    /// End.
+    /// Shut down.
     case stop
 }
 
-/// What the keeper of checkpoints has done.
+/// A result reported by the ``CheckpointManager``.
 public enum CheckpointReport: Sendable {
-    /// A checkpoint is durable; the log may be cut below the older one that is kept.
+    /// A checkpoint is durable. The log may be compacted up to the oldest retained checkpoint.
     case written(SnapshotReference, cutBelow: LogIndex, bytes: Int, took: Instant.Span)
     /// A checkpoint could not be written.
     case failed(String)
     /// A part of a checkpoint for a peer; nil bytes if there is no such checkpoint.
     case part(PeerRequestID, offset: UInt64, bytes: [UInt8]?, total: UInt64)
-    /// A checkpoint was read for a peer, and is damaged: a new one should take its place. Until then it is
-    /// not served. Told again after a while, ever more seldom, if no new one was written.
+    /// A checkpoint read for a peer is corrupt, and is not served until a new one replaces it. The report is
+    /// repeated with exponential backoff until then.
     case damaged(LogPosition, String)
     /// The leader's snapshot is durable and loaded.
     indirect case snapshotLoaded(Keyspace, SnapshotReference)
-    /// The leader's snapshot is durable, but there was no memory to load it beside the present state: the
-    /// owner gives that up and loads it.
+    /// The leader's snapshot is durable, but there was not enough memory to load it alongside the current
+    /// state. The caller must drop that state and load the snapshot.
     case snapshotStored(SnapshotReference)
-    /// The leader's snapshot could not be had.
+    /// The leader's snapshot could not be received.
     case snapshotFailed(SnapshotReference, String)
 }
 
-/// Carries out what a node asks about its checkpoints.
+/// Executes a node's checkpoint commands.
 public struct CheckpointKeeper<D: Disk>: ~Copyable {
-    /// At most so many bytes of a checkpoint are written in a second, so that the log's syncs don't wait for
-    /// them.
+    /// The rate limit for writing checkpoints, so that they don't delay the log's syncs.
     static var bytesPerSecond: Int { 32 << 20 }
 
     private let store: CheckpointStore<D>
@@ -55,7 +54,7 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
     private var receiving: Receiving?
     private var served = ServedCheckpoints()
 
-    /// A checkpoint in the making.
+    /// A checkpoint being written.
     private struct Writing: ~Copyable {
         var source: Store.CheckpointWriter
         var file: WAL.CheckpointWriter<D>
@@ -63,17 +62,17 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         var started: Instant
     }
 
-    /// A snapshot that comes in.
+    /// A snapshot being received.
     private struct Receiving: ~Copyable {
         var file: WAL.CheckpointWriter<D>
-        /// What has come so far, loaded; nil if there is no memory for it.
+        /// The data loaded so far; nil if there is not enough memory.
         var reader: Store.CheckpointReader?
         var reference: SnapshotReference
         var offset: UInt64
     }
 
-    /// Takes over a folder of checkpoints. The limits of the store must be those of the group. `hasMemory`
-    /// says whether more of a snapshot may be loaded.
+    /// Creates a manager for a checkpoint directory. `storeLimits` must match the group's. `hasMemory`
+    /// returns whether more of a snapshot may be loaded.
     public init(
         store: CheckpointStore<D>, cluster: ClusterID, storeLimits: Store.Limits = Store.Limits(),
         hasMemory: @escaping @Sendable () -> Bool = { true }
@@ -84,17 +83,17 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         self.storeLimits = storeLimits
     }
 
-    /// When ``write(at:into:)`` has something to do.
+    /// When ``write(at:into:)`` is next due.
     public private(set) var wake = Instant.never
 
-    /// Carries out commands. False if it was told to stop.
+    /// Executes commands. Returns false after `stop`.
     public mutating func take(
         _ commands: [CheckpointCommand], at now: Instant, into reports: inout [CheckpointReport]
     ) -> Bool {
         for command in commands {
             switch command {
             case .write(let keyspace, let reference): begin(keyspace, reference, at: now, into: &reports)
-            case .giveUp: giveUpWriting("most of what it was to hold is gone", into: &reports)
+            case .giveUp: giveUpWriting("most of its data has since been deleted", into: &reports)
             case .serve(let request, let position, let offset, let count):
                 let isServed = serve(request, position, offset, count, into: &reports)
                 if !isServed, let reason = served.report(position, at: now) {
@@ -126,7 +125,7 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         }
     }
 
-    /// Writes the next piece of a checkpoint, if one is being written and it is time.
+    /// Writes the next chunk of the current checkpoint, if one is due.
     public mutating func write(at now: Instant, into reports: inout [CheckpointReport]) {
         guard now >= wake, var current = writing.take() else { return }
         wake = .never
@@ -150,8 +149,8 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         }
     }
 
-    /// Removes what was found damaged, now that a new checkpoint is durable: so that the ones that are kept,
-    /// and to which the log is cut, are sound as far as is known.
+    /// Removes corrupt checkpoints once a new one is durable, so that log compaction relies only on
+    /// checkpoints not known to be corrupt.
     private mutating func removeDamaged(besides new: LogPosition) throws(DiskError) {
         for old in try store.list() where old.position != new && served.isDamaged(old.position) {
             try store.remove(old.position)
@@ -159,8 +158,8 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         served.replaced()
     }
 
-    /// Below which entry the log may be cut: what the oldest checkpoint covers, if the newer ones may all
-    /// turn out damaged. While there is only one the log stays whole.
+    /// Returns the index below which the log may be compacted: the end of the oldest checkpoint, in case the
+    /// newer ones are corrupt. With only one checkpoint, the whole log is kept.
     private func cutBelow() throws(DiskError) -> LogIndex {
         let present = try store.list()
         var oldest = present.last
@@ -175,7 +174,7 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
 
     // MARK: Serving and receiving
 
-    /// Reads a part for a peer. False if there is none to be had.
+    /// Reads a part for a peer. Returns false if it is unavailable.
     private mutating func serve(
         _ request: PeerRequestID, _ position: LogPosition, _ offset: UInt64, _ count: UInt64,
         into reports: inout [CheckpointReport]
@@ -261,7 +260,7 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         if let reason { reports.append(.snapshotFailed(reference, reason)) }
     }
 
-    /// Lets go of the frozen state that is being written.
+    /// Aborts the checkpoint being written and releases its frozen state.
     private mutating func giveUpWriting(_ reason: String, into reports: inout [CheckpointReport]) {
         guard var current = writing.take() else { return }
         wake = .never
@@ -274,7 +273,7 @@ public struct CheckpointKeeper<D: Disk>: ~Copyable {
         var description: String {
             switch self {
             case .gap: "a part of it is missing"
-            case .another: "it is not the snapshot that was promised"
+            case .another: "it is not the snapshot that the leader announced"
             }
         }
     }

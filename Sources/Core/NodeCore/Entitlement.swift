@@ -1,43 +1,43 @@
-// Whether a node has its vote, and what it does to have it. The owner carries questions and answers, and
-// lends the disk to which each change is written before it counts.
+// Decides whether a node may vote. The caller transports the peer queries and replies, and provides the disk
+// to which each change is written before it takes effect.
 
 import Consensus
 public import Primitives
 import Replication
 public import WAL
 
-/// What a node knows of its own vote, from its start on.
+/// Tracks whether a node may vote, from startup on.
 public struct Entitlement: Sendable {
-    /// What people should know of a change.
+    /// A change to report to the operator.
     public enum News: Sendable, Equatable {
-        /// The folder has less than the node once had: it rejoins.
+        /// The data directory has less data than the node once had, so the node rejoins.
         case rejoins(isOldCopy: Bool)
-        /// The node holds everything again.
+        /// The node has caught up and may vote again.
         case isBack
-        /// The change could not be written down; it is tried again a second later.
+        /// The change could not be written. It is retried a second later.
         case failed(DiskError)
     }
 
-    /// What the data folder knows; nil if nothing, and so the node has its vote.
+    /// The voter state in the data directory. Nil if there is none, in which case the node may vote.
     public private(set) var standing: Standing?
-    /// Exists while the node has no vote.
+    /// Exists while the node may not vote.
     public private(set) var founding: Founding?
-    /// Exists while others may know better than a folder that has a vote.
+    /// Exists while the peers are being asked whether a voter's data directory is stale.
     private var recalling: Recalling?
-    /// What is to be written down next.
+    /// The voter state to write next.
     private var draft: Standing?
     private var writesAt = Instant.zero
-    /// The node's count of membership changes when its peers were last added to those that are asked.
+    /// The node's membership change count when the set of polled peers was last updated.
     private var followedChanges: UInt64 = 0
 
     private let own: NodeID
     private let newDisk: UInt64
 
-    /// Begins with what the folder says.
+    /// Starts from the voter state in the data directory.
     ///
     /// - Parameters:
-    ///   - newDisk: what the folder is called from now on if it turns out to be an older copy; nil if there
-    ///     is nobody to ask.
+    ///   - newDisk: the directory's new disk ID if it turns out to be an older copy; nil if there are no
+    ///     peers to query.
     public init(own: NodeID, peers: [NodeID], standing: Standing?, newDisk: UInt64?, at now: Instant) {
         self.own = own
         self.standing = standing
@@ -51,25 +51,26 @@ public struct Entitlement: Sendable {
         }
     }
 
-    /// When ``progress(_:at:wall:folder:on:)`` has something to do without anything else happening.
+    /// When ``progress(_:at:wall:directory:on:)`` is next due.
     public func deadline(of node: borrowing Node) -> Instant {
         if draft != nil { return writesAt }
         if let recalling { return recalling.deadline(hasVote: !node.replica.raft.abstains) }
         return founding?.deadline ?? .never
     }
 
-    /// Whether there is nothing to do any more.
+    /// Whether no work remains.
     public var isSettled: Bool { founding == nil && recalling == nil && draft == nil }
 
-    /// Whom to ask now, each under a number that its answer is to be told with.
+    /// Returns the peers to query now, each with a number that must accompany its reply.
     public mutating func questions(at now: Instant) -> [(node: NodeID, number: UInt64)] {
         recalling?.questions(at: now) ?? founding?.questions(at: now) ?? []
     }
 
-    /// What this node says to another one that asks.
+    /// Returns this node's reply to a query from `peer`.
     public func testimony(of node: Node, for peer: NodeID) -> Testimony {
         let standing = standing ?? Standing(disk: 0, hasVote: true)
-        // Who has entries and no vote can say neither that there is no cluster nor who founded it.
+        // A node with entries but no vote can report neither that there is no cluster nor who bootstrapped
+        // it.
         let isKnown = standing.hasVote || node.replica.raft.lastIndex == .zero
         let raft = node.replica.raft
         return Testimony(
@@ -78,7 +79,7 @@ public struct Entitlement: Sendable {
             recollection: raft.recollection(of: peer))
     }
 
-    /// A member has answered; nil if it was not reached, or somebody else was.
+    /// Handles a peer's reply, which is nil if the peer was unreachable or a different node responded.
     public mutating func take(
         _ testimony: Testimony?, to question: UInt64, from peer: NodeID, _ node: inout Node, at now: Instant,
         wall: WallTime
@@ -112,11 +113,11 @@ public struct Entitlement: Sendable {
         return .rejoins(isOldCopy: false)
     }
 
-    /// Does what has become possible. Each change is on disk before it counts.
+    /// Makes any progress that has become possible. Each change is written to disk before it takes effect.
     public mutating func progress<D: Disk>(
         _ node: inout Node, at now: Instant, wall: WallTime, folder: String, on disk: D
     ) -> News? {
-        // Who was removed has no vote to ask for.
+        // A removed node has no vote to regain.
         if node.isRemoved { (founding, recalling, draft) = (nil, nil, nil) }
         if followedChanges != node.memberChanges {
             followedChanges = node.memberChanges
@@ -151,17 +152,17 @@ public struct Entitlement: Sendable {
         return wasReplaced ? .isBack : nil
     }
 
-    /// Why the node has no vote, for people; nil if it has one, or will in a moment.
+    /// Explains to the operator why the node may not vote; nil if it may, or soon will.
     public func missingVote(name: (NodeID) -> String) -> String? {
         guard let founding else { return nil }
         if founding.isReplaced {
-            return "its data directory has less than the node once had, and it does not hold everything yet; "
-                + "if most voters have lost their data, only parley recover and restore help"
+            return "its data directory has less data than the node once had, and it has not caught up "
+                + "yet; if most voters have lost their data, use parley recover and restore"
         }
         let names = founding.awaited.map(name).joined(separator: ", ")
         return names.isEmpty
-            ? "the first member is about to found the cluster"
-            : "a new cluster begins when all members have said that they are empty; not yet: \(names)"
-                + " (down, or holding data)"
+            ? "the first member is about to bootstrap the cluster"
+            : "a new cluster starts when all members have reported that they are empty; waiting for: "
+                + "\(names) (down, or holding data)"
     }
 }

@@ -1,45 +1,46 @@
-// How a node whose data folder is empty finds out whether the cluster is new, or its disk is.
+// How a node with an empty data directory finds out whether the cluster is new or its own disk was replaced.
 
 public import Primitives
 public import WAL
 
-/// What a node without a vote asks the other members, and what follows from their answers.
+/// The bootstrap protocol, run by a node that may not vote yet.
 ///
-/// One member, the first, founds the cluster: when each of the others has said that its folder is empty too,
-/// and once more after all had, so that they were empty at the same time. It writes down all their disks; who
-/// is told that its own is among them has never promised anything, and has its vote. Who hears of a cluster
-/// without its disk has lost one.
+/// The first member bootstraps the cluster after every other member has reported an empty directory in two
+/// consecutive rounds, which proves that all were empty at the same time. It records all their disk IDs. A
+/// node that finds its disk in that list has never voted or acknowledged anything, so it may vote. A node
+/// that finds a cluster without its disk has lost an earlier disk.
 public struct Founding: Sendable {
-    /// What a member answered.
+    /// A member's reply.
     public enum Answer: Sendable, Equatable {
-        /// What its folder knows.
+        /// The voter state in its data directory.
         case standing(Standing)
-        /// It runs a release that does not know the question: so there is a cluster.
+        /// It runs an older release that does not support the query, so a cluster exists.
         case unaware
-        /// It can't tell yet, or was not reached.
+        /// It doesn't know yet, or was unreachable.
         case none
     }
 
-    /// What the node's own folder knows.
+    /// This node's voter state.
     public private(set) var standing: Standing
-    /// Whether a cluster was found that this disk did not found: the node has lost an earlier one.
+    /// Whether a cluster exists that was bootstrapped without this disk, so that the node has lost an earlier
+    /// one.
     public private(set) var isReplaced = false
 
     private struct Peer: Sendable {
         let id: NodeID
-        /// The disk that it named when it said that its folder is empty.
+        /// The disk ID that the peer reported with its empty directory.
         var disk: UInt64?
-        /// The last question that it answered so.
+        /// The last query to which it reported an empty directory.
         var answered: UInt64 = 0
     }
 
     private let own: NodeID
     private var peers: [Peer]
     private var inquiry: Inquiry
-    /// The last question asked when all had said that their folders are empty.
+    /// The last query sent by the time that all peers had reported empty directories.
     private var firstRound: UInt64?
 
-    /// A node that has no vote yet.
+    /// Starts the protocol for a node that may not vote yet.
     public init(own: NodeID, peers: [NodeID], standing: Standing) {
         self.own = own
         self.peers = peers.sorted().map { Peer(id: $0) }
@@ -47,14 +48,14 @@ public struct Founding: Sendable {
         inquiry = Inquiry(of: peers)
     }
 
-    /// A node that is known to have lost something, whatever others say.
+    /// Returns the state of a node that is known to have lost data, regardless of its peers' replies.
     static func replaced(own: NodeID, standing: Standing) -> Founding {
         var founding = Founding(own: own, peers: [], standing: standing)
         founding.isReplaced = true
         return founding
     }
 
-    /// Asks a peer that was not among the first members: those may all have left.
+    /// Also queries a peer that was not an initial member, because those may all have left.
     mutating func add(_ peer: NodeID) {
         guard !peers.contains(where: { $0.id == peer }) else { return }
         peers.append(Peer(id: peer))
@@ -62,21 +63,21 @@ public struct Founding: Sendable {
         inquiry.add(peer)
     }
 
-    /// When somebody is to be asked.
+    /// When the next query is due.
     public var deadline: Instant { isReplaced ? .never : inquiry.deadline }
 
-    /// Those who have not said that their folder is empty.
+    /// The peers that have not reported an empty directory.
     public var awaited: [NodeID] { peers.filter { $0.disk == nil }.map(\.id) }
 
-    /// Whom to ask now, each under a number that its answer is to be told with.
+    /// Returns the peers to query now, each with a number that must accompany its reply.
     public mutating func questions(at now: Instant) -> [(node: NodeID, number: UInt64)] {
         isReplaced ? [] : inquiry.questions(at: now)
     }
 
-    /// A member has answered, or not. Returns the standing with which this node has its vote, to be written
-    /// down first.
+    /// Handles a member's reply or its absence. If this node may now vote, returns the voter state that must
+    /// be written first.
     ///
-    /// - Parameter isEmpty: whether this node's log is: who holds entries has heard of a cluster.
+    /// - Parameter isEmpty: whether this node's log is empty. If it has entries, a cluster exists.
     public mutating func take(
         _ answer: Answer, to question: UInt64, from node: NodeID, isEmpty: Bool, at now: Instant
     ) -> Standing? {
@@ -107,7 +108,7 @@ public struct Founding: Sendable {
         return entitled
     }
 
-    /// Whether all have said it again since all had said it. Begins to ask if they were not asked again yet.
+    /// Whether all peers have reported empty directories in a second round. Starts that round if needed.
     private mutating func isConfirmed(at now: Instant) -> Bool {
         if let firstRound { return peers.allSatisfy { $0.answered > firstRound } }
         firstRound = inquiry.lastQuestion
@@ -115,7 +116,7 @@ public struct Founding: Sendable {
         return false
     }
 
-    /// The node's standing once it has its vote.
+    /// The voter state to write once the node may vote.
     public var entitled: Standing {
         Standing(disk: standing.disk, hasVote: true, founders: standing.founders)
     }

@@ -7,7 +7,7 @@ public import Wire
 /// Records the peers whose log belongs to another history. Raft compares only indexes and terms, so it would
 /// merge two such logs without noticing.
 struct HistoryGuard: Sendable {
-    /// How long a silent leader still counts as this node's.
+    /// How long the node still counts as having a leader after the last contact.
     static let leaderTimeout = Instant.Span.seconds(3)
 
     /// The members that were last seen with another history.
@@ -16,13 +16,14 @@ struct HistoryGuard: Sendable {
     fileprivate var foreignLeader: NodeID?
     /// A node of another history that counts this sole voter as a member of its cluster.
     ///
-    /// A sole voter is its own quorum, so no majority can outvote it. It yields to this claim instead.
+    /// A sole voter is its own quorum, so no majority can outvote it. This claim takes it out of service
+    /// instead.
     fileprivate(set) var claimant: NodeID?
     /// The identity of a leader whose log contradicts this node's unapplied identity. It is remembered,
     /// because most messages of that history don't show the contradiction.
     fileprivate var contradicted: HistoryID?
 
-    /// The peers that list this node's disk among the founders of their cluster.
+    /// The peers that list this node's disk among their cluster's bootstrap members.
     var cofounders: Set<NodeID> = []
 
     var isEmpty: Bool {
@@ -69,7 +70,8 @@ extension Node {
         let isClaim = linkPlace(peer) == nil && replica.raft.configuration.voters == [own]
         guard isForeign(stamp, isClaim: isClaim) else { return false }
         if isPlanted(.acceptsForeignHistory) { return false }
-        // A restore is deliberate: what is left of the old cluster can't stop it, unless that still works.
+        // A restore is deliberate, so remnants of the old cluster can't stop it unless they still have a
+        // leader.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
         if isLeader { historyGuard.foreignLeader = peer }
         noteForeignHistory(of: peer)
@@ -82,15 +84,15 @@ extension Node {
         historyGuard.foreignPeers.append(peer)
     }
 
-    /// Records that a peer has accepted this node's history, or is no member any more.
+    /// Records that a peer has accepted this node's history, or is no longer a member.
     mutating func clearForeignHistory(of peer: NodeID) {
         guard !historyGuard.isEmpty else { return }
         historyGuard.foreignPeers.removeAll { $0 == peer }
         if historyGuard.foreignLeader == peer { historyGuard.foreignLeader = nil }
     }
 
-    /// Whether consensus may see a batch. A batch can be unsafe without proving another history: it is then
-    /// dropped, which Raft tolerates.
+    /// Whether a batch may be passed to Raft. A batch can be unsafe without proving another history; it is
+    /// then dropped, which Raft tolerates.
     mutating func acceptsHistory(of envelope: Envelope) -> Bool {
         let stamp = replica.keyspace.history
         if stamp.id != nil && envelope.history == stamp { return true }
@@ -100,16 +102,17 @@ extension Node {
         // Every later leader of this history has the entry with the identity.
         if let id = stamp.id { return envelope.unappliedHistoryID == id }
         guard stamp.isPendingRestore else {
-            // Founders that have bootstrapped again hold nothing of the old history. Their votes could elect
-            // a survivor that lacks committed entries.
-            // A node with any entry must vote: it may be a member that crashed before it applied anything.
+            // Members that have bootstrapped again hold nothing of the old history. Their votes could elect a
+            // survivor that lacks committed entries. A node with any entry must vote: it may be a member that
+            // crashed before it applied anything.
             return envelope.isFromLeader || envelope.history.id == nil || replica.raft.lastIndex > .zero
                 || historyGuard.cofounders.contains(envelope.from)
         }
         guard envelope.history.origin == stamp.origin else { return false }
         if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }
         // A candidate with an identity may be left over from an earlier restore of the same backup, and would
-        // issue that one's numbers again. But voters that can split evenly might never elect anyone else.
+        // reissue that restore's numbers. But an even number of voters could split evenly and never elect
+        // another node.
         guard envelope.history.id == nil else { return false }
         if isPlanted(.ignoresUnappliedIdentity) { return true }
         return envelope.unappliedHistoryID == nil || replica.raft.configuration.voters.count.isMultiple(of: 2)
@@ -143,7 +146,7 @@ extension Node {
 
     private func isForeign(_ peer: HistoryStamp, isClaim: Bool) -> Bool {
         let (stamp, applied) = (replica.keyspace.history, replica.keyspace.appliedIndex)
-        // Such a peer sees this node's stamp, and decides.
+        // A peer with an empty stamp sees this node's stamp and decides for itself.
         if peer == HistoryStamp() { return false }
         if peer.origin != stamp.origin { return applied > .zero || stamp.origin != nil }
         guard let id = peer.id else { return false }

@@ -1,27 +1,27 @@
 import Primitives
 
-/// The same question to several members, asked again until it is answered.
+/// Schedules a query to several members and repeats it until they reply.
 struct Inquiry: Sendable {
-    /// How long after an answer, or a failure, a member is asked again.
+    /// The delay before a member is queried again after a reply or a failure.
     static var pause: Instant.Span { .milliseconds(25) }
-    /// After how long a question is taken for lost.
+    /// The time after which a query is considered lost.
     static var patience: Instant.Span { .seconds(1) }
 
-    /// Who is asked, and when next.
+    /// When each member is next queried.
     private var due: [(node: NodeID, at: Instant)]
-    /// Questions are numbered from 1 on.
+    /// Queries are numbered from 1.
     private(set) var lastQuestion: UInt64 = 0
 
-    /// Each of them is asked at once.
+    /// Creates a poll in which every member is due immediately.
     init(of members: [NodeID]) { due = members.sorted().map { ($0, .zero) } }
 
-    /// Adds a member, which is asked at once.
+    /// Adds a member, which is due immediately.
     mutating func add(_ member: NodeID) { due.append((member, .zero)) }
 
-    /// When somebody is to be asked.
+    /// When the next query is due.
     var deadline: Instant { due.map(\.at).min() ?? .never }
 
-    /// Whom to ask now, each under a number that its answer is to be told with.
+    /// Returns the members to query now, each with a number that must accompany its reply.
     mutating func questions(at now: Instant) -> [(node: NodeID, number: UInt64)] {
         var questions: [(node: NodeID, number: UInt64)] = []
         for place in due.indices where due[place].at <= now {
@@ -32,7 +32,7 @@ struct Inquiry: Sendable {
         return questions
     }
 
-    /// A member is to be asked then, and not before.
+    /// Sets the time of a member's next query.
     mutating func ask(_ node: NodeID, at moment: Instant) {
         for place in due.indices where due[place].node == node { due[place].at = moment }
     }

@@ -1,81 +1,81 @@
-// What is done with the log on disk, without the thread that does it. The owner hands over all that has come;
-// it is written and synced as one group, and what gathers during a sync is the next group.
+// Log I/O, without the thread that runs it. It uses group commit: all pending commands are written and synced
+// together, and those that arrive during a sync form the next group.
 public import Consensus
 public import Primitives
 public import WAL
 
-/// What a node asks of its log.
+/// A command from a node to its ``LogManager``.
 public enum LogCommand: Sendable {
-    /// Make it durable and report it, with what it carries.
+    /// Make the write durable, then report it along with its messages.
     case persist(Persist)
     /// Read entries back for a follower that lags.
     case read(Replicate)
-    /// Read entries back for somebody who looks at the log.
+    /// Read entries for a client that inspects the log.
     case show(token: UInt64, Range<LogIndex>)
-    /// A checkpoint is durable: entries below `below` are not needed any more.
+    /// A checkpoint is durable, so the entries below `below` are no longer needed.
     case cut(below: LogIndex, SnapshotReference)
-    /// Write what has come, then end.
+    /// Finish the pending writes, then shut down.
     case stop
 }
 
-/// What the log has done.
+/// A result reported by the ``LogManager``.
 public enum LogReport: Sendable {
-    /// Everything up to this sequence is on disk, and these messages may leave.
+    /// Everything up to this sequence number is durable, and these messages may be sent.
     case persisted(sequence: UInt64, thenSend: [Message])
-    /// Entries that were asked for; empty if the log no longer holds them.
+    /// The requested entries; empty if the log no longer has them.
     case read(Replicate, [Entry])
-    /// Entries for somebody who looks at the log.
+    /// Entries for a client that inspects the log.
     case shown(token: UInt64, [Entry])
-    /// The log was cut below a checkpoint.
+    /// The log was compacted after a checkpoint.
     case cut(SnapshotReference, firstIndex: LogIndex)
-    /// How many bytes the log takes on disk.
+    /// The log's size on disk, in bytes.
     case size(Int)
-    /// Whether the disk has room beyond the reserve.
+    /// Whether the disk has no free space beyond the reserve.
     case storage(isShortOfSpace: Bool)
 }
 
-/// Carries out what a node asks of its log.
+/// Executes a node's log commands.
 ///
-/// A full disk is waited out: nothing is acknowledged meanwhile, and nothing is lost. Any other error of the
-/// disk is the end: what a failed sync has lost is not known (Rebello et al., "Can Applications Recover from
-/// fsync Failures?", ATC 2020).
+/// While the disk is full, writes are retried: nothing is acknowledged and nothing is lost. Any other disk
+/// error is fatal, because a failed sync may have lost unknown data (Rebello et al., "Can Applications
+/// Recover from fsync Failures?", ATC 2020).
 public struct LogKeeper<D: Disk>: ~Copyable {
-    /// How long a full disk is left alone before it is tried again.
+    /// The delay before a write to a full disk is retried.
     static var roomPause: Instant.Span { .milliseconds(200) }
 
     private var log: WriteAheadLog<D>
     /// The group that is being written.
     private var batch: [LogCommand] = []
-    /// How many of its commands were appended.
+    /// The number of commands in `batch` that were appended.
     private var appended = 0
-    /// What came while a full disk is waited out.
+    /// Commands that arrived while the disk was full.
     private var backlog: [LogCommand] = []
-    /// The disk is full: when it is tried again.
+    /// When to retry, while the disk is full.
     private var retryAt: Instant?
-    /// The group is on disk; what is no write is still to be done.
+    /// Whether the group is durable, with its other commands still to be executed.
     private var isWritten = false
     private var isShortOfSpace = false
     private var isSpareReady = false
-    /// When a spare segment is worked on again.
+    /// When to resume preparing a spare segment.
     private var spareAt = Instant.zero
     /// Bytes appended since a slice of a spare segment was last written.
     private var bytesSinceSlice = 0
     private var bytesOnDisk = 0
 
-    /// Takes over a log that was opened.
+    /// Creates a manager for an open log.
     public init(log: consuming WriteAheadLog<D>) { self.log = log }
 
-    /// When there is something to do without a new command.
+    /// When work is next due without a new command.
     public var wake: Instant {
         if let retryAt { return retryAt }
         if isWritten || !backlog.isEmpty { return .zero }
         return isSpareReady ? .never : spareAt
     }
 
-    /// Writes all entries and hard states among the commands, and those that were left over, and syncs once.
-    /// False if it was told to stop while the disk is full.
+    /// Writes all entries and hard states in `commands` and in the backlog, and syncs once. Returns false if
+    /// `stop` arrives while the disk is full.
     ///
-    /// What is no write comes after, with ``finish(at:into:)``.
+    /// ``finish(at:into:)`` executes the other commands afterwards.
     public mutating func write(
         _ commands: [LogCommand], at now: Instant, into reports: inout [LogReport]
     ) throws(WALError) -> Bool {
@@ -130,8 +130,8 @@ public struct LogKeeper<D: Disk>: ~Copyable {
         for entry in persist.entries { bytesSinceSlice += entry.payload.count }
     }
 
-    /// Does what comes after the writes: reads, cuts, and a slice of a spare segment if it is time. False if
-    /// it was told to stop.
+    /// Executes the work that follows the writes: reads, compactions and, if due, a slice of a spare segment.
+    /// Returns false after `stop`.
     public mutating func finish(
         at now: Instant, into reports: inout [LogReport]
     ) throws(WALError) -> Bool {
@@ -144,8 +144,8 @@ public struct LogKeeper<D: Disk>: ~Copyable {
         let goesOn = try carryOutOthers(into: &reports)
         batch.removeAll(keepingCapacity: true)
         noteSize(into: &reports)
-        // Without a pause in the writes a spare segment must come all the same, or the end of this one would
-        // be a long wait: twice as fast as the log grows, so that it is there in time.
+        // A spare segment must be prepared even under continuous writes, or filling the current one would
+        // cause a long stall. Prepare it twice as fast as the log grows, so that it is ready in time.
         if !isSpareReady, !isShortOfSpace, bytesSinceSlice >= 128 << 10 {
             bytesSinceSlice = 0
             try prepareSpare(at: now, into: &reports)
@@ -175,7 +175,8 @@ public struct LogKeeper<D: Disk>: ~Copyable {
         return goesOn
     }
 
-    /// The log grows by whole segments: then a spare was used up, or one became free.
+    /// Reports a change of size. The log changes by whole segments, so a spare was used or a segment was
+    /// freed.
     private mutating func noteSize(into reports: inout [LogReport]) {
         guard log.bytesOnDisk != bytesOnDisk else { return }
         bytesOnDisk = log.bytesOnDisk
@@ -191,7 +192,7 @@ public struct LogKeeper<D: Disk>: ~Copyable {
         }
     }
 
-    /// Entries from the beginning of a range; none if they are no longer in the log.
+    /// Returns a prefix of the entries in `range`, or none if they are no longer in the log.
     private mutating func entries(_ range: Range<LogIndex>, maxBytes: Int) throws(WALError) -> [Entry] {
         guard range.lowerBound >= log.terms.firstIndex, range.upperBound <= log.terms.lastIndex.next,
             !range.isEmpty
@@ -210,14 +211,14 @@ public struct LogKeeper<D: Disk>: ~Copyable {
         let isUnfinished = try log.prepareSpare()
         noteSpace(into: &reports)
         isSpareReady = !isUnfinished && !isShortOfSpace
-        // Slice after slice while there is room; without any, look again now and then.
+        // Keep writing slices while there is free space; otherwise poll occasionally.
         spareAt = now + (isUnfinished ? .milliseconds(2) : .milliseconds(500))
     }
 
     private mutating func noteSpace(into reports: inout [LogReport]) {
         guard log.isShortOfSpace != isShortOfSpace else { return }
         isShortOfSpace = log.isShortOfSpace
-        // Only work on a spare segment finds out that there is room again, even if there is a spare already.
+        // Only work on a spare segment detects that space is free again, so do it even if a spare exists.
         if isShortOfSpace { isSpareReady = false }
         reports.append(.storage(isShortOfSpace: isShortOfSpace))
     }

@@ -1,6 +1,6 @@
-// The way from the members that there are to those that were agreed upon: one step of consensus after the
-// other, each chosen by whoever leads then, from nothing but the log and the list. So a change goes on under
-// the next leader, and ends when the list is changed back.
+// Moves the Raft configuration towards the agreed member list, one configuration change at a time. The
+// current leader derives each step from the log and the list alone, so a change survives a change of leader
+// and is cancelled by reverting the list.
 
 public import Consensus
 public import Primitives
@@ -8,51 +8,52 @@ public import Replication
 public import Store
 import Wire
 
-/// What the leader can do next about the members.
+/// The leader's next step in a membership change.
 public enum MemberStep: Equatable, Sendable {
-    /// The members are those that were agreed upon.
+    /// The configuration matches the member list.
     case done
-    /// These are to be the members next.
+    /// Propose this configuration.
     case become(Configuration)
-    /// This node is to go, or to lose its vote: another one has to lead first.
+    /// This node is being removed or demoted, so it must transfer leadership first.
     case handOver(to: NodeID)
-    /// Nothing yet: those who are to vote don't hold everything, or too few voters can be reached.
+    /// Wait: the new voters have not caught up, or too few voters are reachable.
     case wait(for: [NodeID])
 }
 
 extension MemberStep {
-    /// The next step towards `list`.
+    /// Returns the next step towards `list`.
     ///
     /// - Parameters:
-    ///   - own: who leads.
-    ///   - peers: what it knows of the others.
-    ///   - lag: who lacks no more entries than this, under way as they are, holds everything.
-    ///   - isHere: whether a peer was heard just now.
+    ///   - localID: the leader.
+    ///   - peers: the leader's view of its peers.
+    ///   - lag: the maximum number of entries by which a peer may lag and still count as caught up.
+    ///   - isReachable: whether a peer has responded recently.
     public static func next(
         to list: ClusterMembers, from configuration: Configuration, own: NodeID, commit: LogIndex,
         _ peers: [PeerView], lag: UInt64 = 1_000, isHere: (PeerView) -> Bool
     ) -> MemberStep {
         let staying = list.staying
         let voters = staying.filter { $0.part == .voter }.map(\.id)
-        // One that abstains, since it has lost its disk, can't help to commit anything: nobody may need it.
+        // A peer that abstains after losing its disk can't help commit anything, so no quorum may depend on
+        // it.
         let ready = peers.filter { peer in
             isHere(peer) && peer.confirmsRounds && peer.state == .replicate && peer.match + lag >= commit
         }.map(\.id)
-        // Who leads and is to go lets another one take the step that it would not survive as a leader.
+        // A leader that is being removed lets another node take the step that would end its leadership.
         let heir = voters.first { configuration.voters.contains($0) && ready.contains($0) }
         func byHeir(_ next: Configuration) -> MemberStep {
             voters.contains(own) ? .become(next) : heir.map { .handOver(to: $0) } ?? .become(next)
         }
-        // Who comes is a learner until it holds everything, and who loses its vote stays one.
+        // A new member is a learner until it has caught up, and a demoted voter remains as a learner.
         let settled = Configuration(voters: configuration.voters, learners: staying.map(\.id))
         if configuration.isJoint { return byHeir(settled) }
         if configuration != settled { return .become(settled) }
         if configuration.voters == voters { return .done }
-        // All of them at once, so that there are never fewer voters than before and after.
+        // Change all voters at once, so that their number never drops below both the old and the new count.
         var missing = voters.filter { !configuration.isVoter($0) && !ready.contains($0) }
         if isPlanted(.votesBeforeItHolds) { missing = [] }
         guard missing.isEmpty else { return .wait(for: missing) }
-        // To begin what can't be ended would stop the cluster.
+        // Starting a change that can't be completed would make the cluster unavailable.
         let both = Quorum(voters: voters, outgoing: configuration.voters)
         func isReady(_ node: NodeID) -> Bool { node == own || ready.contains(node) }
         var canComplete = both.isReached(by: isReady)
@@ -63,20 +64,21 @@ extension MemberStep {
     }
 }
 
-/// How far a node is with them.
+/// A node's progress in a membership change.
 struct MemberChange: Sendable {
-    /// What the node reads for this has this token; the owner's requests count from 1 up.
+    /// The token of this type's own reads. The caller's tokens count up from 1.
     static let token = UInt64.max - 2
-    /// How often the leader looks whether the next step can be taken.
+    /// The interval at which the leader checks whether it can take the next step.
     static let pause = Instant.Span.milliseconds(50)
-    /// How long it waits before it tries again to hand over: nobody writes meanwhile.
+    /// The delay before a leadership transfer is retried, because writes are blocked during a transfer.
     static let patience = Instant.Span.seconds(5)
 
-    /// When it does so next.
+    /// When the leader checks next.
     var looksAt = Instant.never
-    /// For which list and configuration, and in which term, there was nothing left to do.
+    /// The list version, configuration and term for which no step remained.
     private var settled: (version: UInt64, configuration: LogIndex, term: Term) = (0, .zero, .zero)
-    /// For which of them the links are made, and whether the configuration was applied by then.
+    /// The list version and configuration that the links reflect, and whether the configuration was applied
+    /// by then.
     private var followed: (version: UInt64, configuration: LogIndex, isApplied: Bool) = (0, .zero, false)
 
     mutating func settle(_ version: UInt64, _ configuration: LogIndex, _ term: Term) {
@@ -88,7 +90,7 @@ struct MemberChange: Sendable {
         settled == (version, configuration, term)
     }
 
-    /// Whether that is news.
+    /// Records the values and returns whether they changed.
     mutating func follow(_ version: UInt64, _ configuration: LogIndex, isApplied: Bool) -> Bool {
         defer { followed = (version, configuration, isApplied) }
         return followed != (version, configuration, isApplied)
@@ -96,19 +98,19 @@ struct MemberChange: Sendable {
 }
 
 extension Replica {
-    /// Those who belong to the cluster, and those who go, until consensus lets go of them.
+    /// The cluster's members, including departing ones that are still in the Raft configuration.
     public var members: [ClusterMember] {
         keyspace.memberList.all.filter { $0.part != .leaver || raft.configuration.contains($0.id) }
     }
 
-    /// Whether a node once belonged to the cluster, and all agree that it does not any more.
+    /// Whether a node was a member and its removal is committed.
     public func hasRemoved(_ node: NodeID) -> Bool {
         keyspace.memberList.hasRemoved(node) && !configuration.contains(node)
     }
 }
 
 extension Node {
-    /// As leader: takes the next step towards the members that were agreed upon.
+    /// On the leader, takes the next step towards the agreed member list.
     mutating func changeMembers(_ now: Instant, _ wall: WallTime) {
         guard replica.raft.role == .leader else { return }
         let (version, term) = (replica.keyspace.memberList.version, replica.raft.term)
@@ -116,7 +118,7 @@ extension Node {
         if changing.isSettled(version, index, term) { return }
         guard changing.looksAt == .never || now >= changing.looksAt else { return }
         changing.looksAt = now + MemberChange.pause
-        // One step after the other, and none before this leader knows what is committed.
+        // Take one step at a time, and none before this leader has committed an entry of its term.
         var isCommitted = index <= replica.raft.commit
         if isPlanted(.changesMembersInParallel) { isCommitted = true }
         if isPlanted(.leavesJointAgain), replica.configuration.isJoint, !replica.raft.configuration.isJoint {
@@ -132,20 +134,20 @@ extension Node {
             changing.looksAt = now + MemberChange.patience
             step(.transferLeadership(to: heir), now, wall)
         case .wait:
-            // Only answers to a round of reads tell who takes part in decisions.
+            // Only the responses to a read round reveal which peers are not abstaining.
             guard replica.raft.readRounds == 0 else { return }
             step(.read(token: MemberChange.token, deadline: now + MemberChange.patience), now, wall)
         }
     }
 
-    /// A peer says that this node belongs to the cluster no more: it asks for no votes, and for nothing else.
+    /// Handles a peer's report that this node was removed. The node stops campaigning and sending requests.
     public mutating func leave(as peer: NodeID, at now: Instant, wall: WallTime) {
         isRemoved = true
         rejoining = nil
         step(.removed(by: peer), now, wall)
     }
 
-    /// What this node, as leader, can do next about the members.
+    /// Returns this leader's next step in a membership change.
     public func memberStep(at now: Instant) -> MemberStep {
         let raft = replica.raft
         return .next(
@@ -157,10 +159,10 @@ extension Node {
         }
     }
 
-    /// A node speaks for the cluster that is no member as far as this one knows, which was away while the
-    /// members changed, or has lost its disk. It is heard: thesis 4.1, "servers process incoming RPC requests
-    /// without consulting their current configurations", else nobody might be left who can bring this node
-    /// what it lacks, or need its vote. False if all agree that the other one is no member any more.
+    /// Accepts a peer that is not in this node's member list, because this node missed a membership change or
+    /// lost its disk. Thesis 4.1: "servers process incoming RPC requests without consulting their current
+    /// configurations". Otherwise this node might never catch up, or its vote might be missing. Returns false
+    /// if the peer's removal is committed.
     public mutating func meet(_ peer: NodeID) -> Bool {
         guard peer != own, !replica.hasRemoved(peer) else { return false }
         guard linkPlace(peer) == nil else { return true }
@@ -175,8 +177,8 @@ extension Node {
         persistFor.insert(0, at: place)
     }
 
-    /// Makes the links those to the present members: who is to come is heard before the log says so, and who
-    /// goes until all agree.
+    /// Updates the links to match the member list. A joining node is linked before it is in the
+    /// configuration, and a departing one until its removal is committed.
     mutating func followMembers() {
         let index = replica.raft.configurationIndex
         let isApplied = index <= replica.keyspace.appliedIndex

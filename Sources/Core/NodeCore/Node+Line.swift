@@ -2,17 +2,17 @@ import Consensus
 import Primitives
 import Replication
 
-// Whether a leader's line can carry what is written. Disks have no part in that: a request is answered as
-// soon as it has arrived.
+// Detects whether a leader's network link is saturated. Disk latency does not affect this, because a peer
+// responds as soon as a request arrives.
 
 extension Node {
-    /// How long a request may be under way over a line that can carry it.
+    /// The longest time that a request may be in flight on a healthy link.
     static var linePatience: Instant.Span { .milliseconds(500) }
 
-    /// Tells the replica if this leader's line is too thin: a request has been under way for long, though the
-    /// peer is there, and all others that are there wait, too. Were it only one it would be the peer's line.
+    /// Notifies the replica if this leader's link is saturated: a request to a live voter is overdue, and all
+    /// other live voters are slow too. If only one were slow, its own link would be the cause.
     mutating func lookAtLine(_ now: Instant, _ wall: WallTime) {
-        // Who leads only now, or stood still itself, does not know yet.
+        // A node that has just become leader, or was paused, has no valid measurements yet.
         let isInTime = now - looksAtLineAt < .milliseconds(300)
         looksAtLineAt = now + (isInTime ? .milliseconds(100) : Self.linePatience)
         guard isInTime else { return }

@@ -5,7 +5,8 @@ import Store
 public import Wire
 
 extension Node {
-    /// Tells the peers what the turn has for them: in the answers to what they asked, else in requests.
+    /// Sends this iteration's messages to the peers: in responses to their requests if possible, otherwise in
+    /// new requests.
     mutating func exchange(at now: Instant) {
         for place in links.indices {
             while let (request, messages, batch) = links[place].nextAnswer(durable: durable, at: now) {
@@ -35,8 +36,8 @@ extension Node {
         return envelope
     }
 
-    /// The owner has lost a batch, or the answer to it, on purpose: the node is told no more than that it
-    /// need not wait. Nothing happens if there is no such peer.
+    /// Records that the caller deliberately dropped a batch or its response, so that the node stops waiting
+    /// for it. Does nothing for an unknown peer.
     public mutating func lose(_ batch: UInt64, to peer: NodeID, isCut: Bool) {
         guard let place = linkPlace(peer) else { return }
         links[place].lost(batch, isCut: isCut)

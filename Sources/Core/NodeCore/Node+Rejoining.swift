@@ -3,33 +3,33 @@ public import Primitives
 import Replication
 import Store
 
-/// What a node that has lost its disk does to have its vote back.
+/// The state of a node that is regaining its vote after losing its disk.
 struct Rejoining: Sendable {
-    /// The owner's requests count from 1 up.
+    /// The caller's tokens count up from 1.
     static let token = UInt64.max
-    /// How long an entry is waited for before another one is asked for: the wish may be lost.
+    /// How long to wait for the entry before requesting another, because the request may be lost.
     static let patience = Instant.Span.seconds(2)
-    /// How long it counts if it comes after all. A node that is always behind gets none sooner.
+    /// How long a late entry still counts. A node that always lags would not get one sooner.
     static let memory = Instant.Span.seconds(120)
 
-    /// When the next entry is asked for.
+    /// When to request the next entry.
     var askAt = Instant.zero
-    /// How many were.
+    /// The number of entries requested.
     var count: UInt64 = 0
-    /// Up to where the log must be on disk: the entry was applied by then.
+    /// The index up to which the log must be durable: the applied index when the entry was applied.
     var proof: LogIndex?
 }
 
 extension Node {
-    /// Asks the leader for an entry that changes nothing. When it comes back committed, the node has all that
-    /// it ever acknowledged: see `Consensus.docc/Consensus.md`.
+    /// Proposes an entry that changes nothing. Once the node has applied it, the node has every entry that it
+    /// ever acknowledged: see `Consensus.docc/Consensus.md`.
     mutating func askForProof(_ now: Instant, _ wall: WallTime) {
         guard var state = rejoining, state.proof == nil, state.askAt <= now else { return }
         state.count += 1
         state.askAt = now + Rejoining.patience
         rejoining = state
         let id = RequestID(high: UInt64(bitPattern: wall.milliseconds) << 16, low: incarnation &+ state.count)
-        // Nothing is ever compacted up to revision zero, so this is refused when it is applied.
+        // Compacting to revision zero is always rejected when it is applied.
         var write = Write(
             token: Rejoining.token, requestID: id, operation: .compact(.zero),
             deadline: now + Rejoining.memory)
@@ -37,12 +37,12 @@ extension Node {
         step(.write(write), now, wall)
     }
 
-    /// Whether the effect is the end of a request of the node's own.
+    /// Handles the result of the node's own proposal. Returns false for any other effect.
     mutating func takesProof(_ effect: ReplicaEffect, at now: Instant) -> Bool {
         switch effect {
         case .answered(Rejoining.token, _, _): rejoining?.proof = replica.keyspace.appliedIndex
         case .refused(Rejoining.token, let id, _):
-            // A snapshot doesn't answer who waits for an entry, but it tells which ones it holds.
+            // A snapshot does not complete pending writes, but it records which requests it includes.
             if case .known = replica.keyspace.state(of: .id(id)) {
                 rejoining?.proof = replica.keyspace.appliedIndex
             } else {
@@ -53,25 +53,25 @@ extension Node {
         return true
     }
 
-    /// The node has lost a disk: it asks for what shows that it has everything again.
+    /// Starts rejoining after a lost disk, by requesting proof that the node has caught up.
     public mutating func rejoin() {
         if rejoining == nil, !isRemoved { rejoining = Rejoining() }
     }
 
-    /// A peer knows this entry to be committed.
+    /// Records that a peer knows this entry to be committed.
     mutating func hear(_ committed: LogPosition, at now: Instant, wall: WallTime) {
         // The peer may be left over from an earlier restore of this backup, and would block every election.
         guard !replica.keyspace.history.isPendingRestore else { return }
         step(.committedElsewhere(committed), now, wall)
     }
 
-    /// A peer remembers more of the node than it does itself: it takes no part in decisions from now on.
+    /// Makes the node abstain, because `peer` has shown that it lost state.
     public mutating func forget(as peer: NodeID, at now: Instant, wall: WallTime) {
         step(.forgetful(peer), now, wall)
     }
 
-    /// Whether the entry and all before it are on disk: the node may have its vote back, once that is
-    /// written down.
+    /// Whether the log is durable up to the proof entry. The node may then vote again, once that is recorded
+    /// on disk.
     public var hasCaughtUp: Bool {
         if isPlanted(.rejoinsWithoutProof) { return rejoining != nil }
         guard let proof = rejoining?.proof else { return false }
@@ -79,7 +79,7 @@ extension Node {
         return replica.raft.durableIndex >= proof && replica.raft.isHardStateDurable
     }
 
-    /// The node has its vote, and its folder says so.
+    /// Lets the node vote. The data directory must already record this.
     public mutating func entitle(at now: Instant, wall: WallTime) {
         guard !isRemoved else { return }
         rejoining = nil

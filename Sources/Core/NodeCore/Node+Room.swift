@@ -2,8 +2,7 @@ public import Primitives
 import Replication
 
 extension Node {
-    /// Gives up the state to make room for that of a snapshot, which must follow before anything else
-    /// happens.
+    /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
     public mutating func dropState() { replica.dropState() }
 
     /// Sets how many bytes of writes are admitted until the next call: `bytes` of those that add data, and
@@ -13,12 +12,12 @@ extension Node {
         step(.memory(room: bytes), now, wall)
     }
 
-    /// Whether so many disks are short of space that it does not matter who leads.
+    /// Records whether so many disks are low on space that a leadership transfer would not help.
     public mutating func noteFullDisks(_ areFull: Bool, at now: Instant, wall: WallTime) {
         step(.othersShortOfSpace(areFull), now, wall)
     }
 
-    /// The disk is short of space, and another checkpoint would make the log shorter.
+    /// Requests a checkpoint to shorten the log, because the disk is low on space.
     public mutating func wantCheckpoint(at now: Instant, wall: WallTime) {
         step(.checkpointWanted, now, wall)
     }

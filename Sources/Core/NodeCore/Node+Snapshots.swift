@@ -6,21 +6,21 @@ import Replication
 struct SnapshotFetch: Sendable {
     var id: UInt64
     var reference: SnapshotReference
-    /// When it is given up unless a part comes before.
+    /// When the fetch times out unless another part arrives.
     var deadline: Instant
-    /// Whether a part of it has come.
+    /// Whether any part has arrived.
     var hasBegun = false
-    /// Whether all of them have.
+    /// Whether all parts have arrived.
     var isWhole = false
-    /// Whether the next part is still to be asked for.
+    /// Whether the next part has yet to be requested.
     var isResting = false
 }
 
-/// How long a node waits for a part of a snapshot before it asks for the snapshot again: longer each time
-/// that no part came, lest a slow link never brings a whole one.
+/// How long a node waits for a part of a snapshot before it restarts the fetch. The timeout doubles each time
+/// that no part arrived, so that a slow link eventually succeeds.
 struct FetchPatience: Sendable {
     static let least = Instant.Span.seconds(5)
-    /// As long as the transport waits.
+    /// Equal to the transport's timeout.
     static let most = Instant.Span.seconds(30)
 
     private(set) var span = least
@@ -44,10 +44,10 @@ extension Node {
         pending.append(.fetch(id: lastFetch, reference, from: source))
     }
 
-    /// A part has come.
+    /// Handles a received part.
     mutating func takePart(_ id: UInt64, offset: UInt64, _ bytes: [UInt8], isLast: Bool, _ now: Instant) {
         guard let fetch = fetching, fetch.id == id else { return }
-        // When all is here only the disk is waited for.
+        // After the last part only the disk remains, so there is no timeout.
         fetching?.hasBegun = true
         fetching?.isWhole = isLast
         fetching?.isResting = !isLast
@@ -56,8 +56,8 @@ extension Node {
             .checkpoint(.receive(fetch.reference, offset: offset, bytes: bytes, isLast: isLast)))
     }
 
-    /// The fetch whose next part is to be asked for now, if any. None is while the disk is behind with those
-    /// that have come, and that time does not count against the fetch.
+    /// Returns the fetch whose next part should be requested now, if any. While the disk is behind, the fetch
+    /// and its timeout are paused.
     public mutating func paceFetch(isDiskBehind: Bool, at now: Instant) -> UInt64? {
         guard let fetch = fetching, fetch.isResting else { return nil }
         fetching?.isResting = isDiskBehind
@@ -65,11 +65,11 @@ extension Node {
         return isDiskBehind ? nil : fetch.id
     }
 
-    /// Gives a fetch up of which nothing has come for long: the question or its answer is probably lost. The
-    /// leader names its snapshot again.
+    /// Aborts a fetch that has timed out, because the request or its response was probably lost. The leader
+    /// will send the snapshot reference again.
     mutating func giveUpLateFetch(_ now: Instant, _ wall: WallTime) {
         guard let fetch = fetching, fetch.deadline <= now else { return }
-        // Of a fetch that had begun something was lost; one that had not may need more time.
+        // If parts had arrived, a message was lost. If none had, the fetch may need more time.
         if !fetch.hasBegun { fetchPatience.grow() }
         fetching = nil
         pending.append(.cancelFetch(id: fetch.id))
@@ -77,7 +77,7 @@ extension Node {
     }
 
     private mutating func endFetch(of reference: SnapshotReference) {
-        // By now another one may be on its way, of which the core must still hear.
+        // A newer fetch may have started, whose result Raft still needs.
         guard let fetch = fetching, fetch.reference == reference else { return }
         if !fetch.isWhole { pending.append(.cancelFetch(id: fetch.id)) }
         fetching = nil
@@ -96,8 +96,8 @@ extension Node {
         case .snapshotFailed(let reference, _):
             endFetch(of: reference)
             step(.snapshotFailed(reference), now, wall)
-        case .snapshotStored: break  // The owner loads it.
-        case .part: break  // For the peer that asked; the owner answers it.
+        case .snapshotStored: break  // The caller loads it.
+        case .part: break  // The caller sends it to the requesting peer.
         }
     }
 }

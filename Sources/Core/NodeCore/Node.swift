@@ -1,42 +1,44 @@
-// One node without threads, sockets and clocks: the replica, what it has to tell its peers, and what it asks
-// of its disks. The threads of NodeRuntime drive it in production, the simulator in virtual time.
+// A node without threads, sockets or clocks: the replica, its messages to peers and its disk commands.
+// NodeRuntime's threads drive it in production, and the simulator drives it in virtual time.
 import Consensus
 public import Primitives
 public import Replication
 import Store
 import Wire
 
-/// One node of a cluster, as a value.
+/// One node of a cluster, as a value type.
 ///
-/// The owner steps it with every event of a turn, then calls ``endTurn(at:wall:into:)`` once and carries out
-/// what that asks for. A turn's writes share one disk write, its messages one request per peer.
+/// In each loop iteration (a turn) the caller steps every pending event, then calls
+/// ``endTurn(at:wall:into:)`` once and performs the effects. A turn's writes share one disk write, and its
+/// messages share one request per peer.
 public struct Node: Sendable {
     /// The cluster that it belongs to.
     public let cluster: ClusterID
-    /// Its number.
+    /// This node's ID.
     public let own: NodeID
     /// Differs each time the process starts.
     public let incarnation: UInt64
-    /// The replicated half.
+    /// The replicated state.
     public internal(set) var replica: Replica
-    /// Dealings with the peers, in the order of their numbers.
+    /// The links to the peers, in ascending order of ID.
     public internal(set) var links: [PeerLink]
     /// The last ``Persist`` that is on disk.
     public private(set) var durable: UInt64 = 0
 
-    /// The last ``Persist`` that was asked for, and since when the disk owes an answer; never if it does not.
+    /// The last ``Persist`` requested, and since when the node has been waiting for the disk; `never` if it
+    /// is not waiting.
     private var persisting: (sequence: UInt64, since: Instant) = (0, .never)
     private var isStalled = false
-    /// When a leader looks next whether its line carries what is written.
+    /// When a leader next checks whether its link is saturated.
     var looksAtLineAt = Instant.zero
 
-    /// How often who its peers are has changed, or may have.
+    /// The number of times that the set of peers has or may have changed.
     public internal(set) var memberChanges: UInt64 = 0
-    /// How far the node is with the members that were agreed upon.
+    /// The progress of the current membership change.
     var changing = MemberChange()
 
-    /// Whether another member has said that this node belongs to the cluster no more. It takes no part in
-    /// anything from then on, whatever it finds out about its vote.
+    /// Whether another member has reported that this node was removed. From then on the node is inactive,
+    /// even if it becomes eligible to vote.
     public internal(set) var isRemoved = false
     /// Why the node serves no clients and does not lead; nil while it is in service.
     public internal(set) var outOfService: OutOfService?
@@ -46,7 +48,7 @@ public struct Node: Sendable {
     /// The peers that have another history.
     var historyGuard = HistoryGuard()
 
-    /// What a node does that has lost its disk.
+    /// Exists while the node rejoins after losing its disk.
     var rejoining: Rejoining?
 
     /// The last persist of this turn whose messages go to each peer, by link.
@@ -55,10 +57,11 @@ public struct Node: Sendable {
     var pending: [NodeEffect] = []
     var fetching: SnapshotFetch?
     var fetchPatience = FetchPatience()
-    /// The number of the last fetch: none is used twice, so that late news of one is not taken for another's.
+    /// The ID of the last fetch. IDs are never reused, so that a late event is not attributed to another
+    /// fetch.
     var lastFetch: UInt64 = 0
 
-    /// Makes a node of a replica that was restored.
+    /// Creates a node from a restored replica.
     ///
     /// - Parameters:
     ///   - peers: the other members.
@@ -80,12 +83,12 @@ public struct Node: Sendable {
         var deadline = min(replica.deadline, fetching?.deadline ?? .never, consistency.deadline)
         if let rejoining, rejoining.proof == nil { deadline = min(deadline, rejoining.askAt) }
         if replica.raft.role == .leader { deadline = min(deadline, changing.looksAt) }
-        // By place: to iterate would copy each link.
+        // Use indexes, because iterating would copy each link.
         for place in links.indices { deadline = min(deadline, links[place].deadline) }
         return deadline
     }
 
-    /// Advances by one event; what follows is asked for at the end of the turn.
+    /// Handles one event. Its effects are emitted at the end of the turn.
     public mutating func step(_ event: NodeEvent, at now: Instant, wall: WallTime) {
         switch event {
         case .timeout:
@@ -121,7 +124,7 @@ public struct Node: Sendable {
         }
     }
 
-    /// Ends a turn: the replica's, and then the batches for the peers are made up.
+    /// Ends a turn: flushes the replica, then builds the batches for the peers.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [NodeEffect]) {
         if rejoining != nil { askForProof(now, wall) }
         if !historyGuard.isEmpty || outOfService != nil { checkHistory(at: now, wall: wall) }
@@ -132,13 +135,13 @@ public struct Node: Sendable {
         replica.endTurn(at: now, wall: wall, into: &replicaEffects)
         if replica.keyspace.memberList.version > 0 { followMembers() }
         var place = 0
-        // Carrying one out may add to the list.
+        // Performing an effect may append more.
         while place < replicaEffects.count {
             carryOut(replicaEffects[place], now, wall)
             place += 1
         }
         replicaEffects.removeAll(keepingCapacity: true)
-        // The held requests of this turn wait for what the turn is about to write.
+        // The responses to this turn's peer requests wait for this turn's disk write.
         for place in links.indices {
             links[place].scheduleHeld(after: persistFor[place])
             persistFor[place] = 0
@@ -152,18 +155,17 @@ public struct Node: Sendable {
         pending.removeAll(keepingCapacity: true)
     }
 
-    /// Puts a message in line for a peer; it goes out at the end of the turn. Nothing happens if there is no
-    /// such peer.
+    /// Queues a message for a peer, to be sent at the end of the turn. Does nothing for an unknown peer.
     public mutating func send(_ message: PeerMessage, to peer: NodeID, at now: Instant, wall: WallTime) {
         guard let place = linkPlace(peer) else { return }
         let givenUp = links[place].enqueue(message, at: now)
         if !givenUp.isEmpty { step(.undelivered(givenUp), now, wall) }
     }
 
-    /// Where the link to a peer stands in ``links``, or nil.
+    /// Returns the index of a peer's link in ``links``, or nil.
     public func linkPlace(_ peer: NodeID) -> Int? { links.firstIndex { $0.id == peer } }
 
-    /// Steps the replica; its effects are carried out at the end of the turn.
+    /// Steps the replica. Its effects are performed at the end of the turn.
     mutating func step(_ event: ReplicaEvent, _ now: Instant, _ wall: WallTime) {
         replica.step(event, at: now, wall: wall, into: &replicaEffects)
     }
@@ -199,10 +201,10 @@ public struct Node: Sendable {
         }
     }
 
-    /// After how long without an answer a disk is taken for stalled.
+    /// The time without a completed write after which the disk counts as stalled.
     static var diskPatience: Instant.Span { .seconds(2) }
 
-    /// Tells the replica when the disk has not answered for long, and when it does again.
+    /// Notifies the replica when the disk stalls and when it recovers.
     private mutating func noteStall(_ now: Instant, _ wall: WallTime) {
         let isLate = persisting.since < now && now - persisting.since > Self.diskPatience
         guard isLate != isStalled else { return }
@@ -224,7 +226,7 @@ public struct Node: Sendable {
         case .cut(let reference, let firstIndex):
             step(.checkpointWritten(reference, firstIndex: firstIndex), now, wall)
         case .storage(let isShort): step(.storage(isShortOfSpace: isShort), now, wall)
-        case .shown, .size: break  // For people; the owner tells them.
+        case .shown, .size: break  // The caller reports these to clients and operators.
         }
     }
 }

@@ -3,64 +3,63 @@ public import Primitives
 public import Replication
 public import Wire
 
-/// What the owner of a ``Node`` calls a request of a peer that awaits its answer.
+/// Identifies a peer request that awaits its response. The caller of ``Node`` assigns it.
 public struct PeerRequestID: Hashable, Sendable {
-    /// The owner's number for it.
+    /// The numeric value.
     public let rawValue: UInt64
 
-    /// Makes the name with this number.
+    /// Creates an identifier.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// What can happen to a ``Node``.
+/// An input to a ``Node``.
 public enum NodeEvent: Sendable {
-    /// The node's deadline has come.
+    /// The node's deadline has passed.
     case timeout
-    /// A client wants to write.
+    /// A client's write.
     case write(Write)
-    /// A client wants to read what is at least as new as every write answered before now.
+    /// A client's linearizable read, which must see every write acknowledged before now.
     case read(token: UInt64, deadline: Instant)
-    /// Hand leadership to this voter, or to the most advanced one.
+    /// Transfer leadership to this voter, or to the most up-to-date one.
     case transferLeadership(to: NodeID?)
-    /// A peer asks with a batch of messages. The owner has seen to it that the batch is meant for this node.
+    /// A peer's request with a batch of messages. The caller has verified that it is addressed to this node.
     case peerRequest(PeerRequestID, Envelope, wantsJSON: Bool)
-    /// A peer's request can't be answered any more: its connection is gone.
+    /// The connection of a peer's request has closed, so no response can be sent.
     case peerRequestGone(PeerRequestID)
-    /// A peer answered this node's batch, with messages of its own if it had any.
+    /// A peer responded to this node's batch, possibly with messages of its own.
     case peerAnswered(NodeID, batch: UInt64, Envelope?)
-    /// A peer did not answer this node's batch. Unless it `reached` the peer, it certainly never did.
+    /// A batch got no response. If `reached` is false, it definitely did not reach the peer.
     case peerFailed(NodeID, batch: UInt64, reached: Bool)
     /// A peer's connections to this node were closed: its process may be gone.
     case peerDisconnected(NodeID)
-    /// The log has done something.
+    /// A report from the ``LogManager``.
     case log(LogReport)
-    /// The keeper of checkpoints has done something.
+    /// A report from the ``CheckpointManager``.
     case checkpoint(CheckpointReport)
-    /// A part of a peer's snapshot has come.
+    /// A part of a peer's snapshot has arrived.
     case fetched(id: UInt64, offset: UInt64, bytes: [UInt8], isLast: Bool)
-    /// A peer's snapshot can't be had.
+    /// A peer's snapshot could not be fetched.
     case fetchFailed(id: UInt64)
     /// The state that was frozen for this round has been hashed; nil if that was aborted.
     case hashed(DigestRound, UInt64?)
 }
 
-/// What a ``Node`` asks of its owner, to be carried out in the order given.
+/// An action that a ``Node`` requests from its caller. Effects must be performed in order.
 public enum NodeEffect: Sendable {
-    /// Hand this to the ``LogKeeper``.
+    /// Pass this to the ``LogManager``.
     case log(LogCommand)
-    /// Hand this to the ``CheckpointKeeper``.
+    /// Pass this to the ``CheckpointManager``.
     case checkpoint(CheckpointCommand)
-    /// Send a request with this batch to the peer that it names; report its answer or failure.
+    /// Send this batch to its recipient, and report the response or failure.
     case post(Envelope)
-    /// Answer a request of a peer; without messages the answer is empty.
+    /// Respond to a peer's request. Without messages the response is empty.
     case answer(PeerRequestID, Envelope, wantsJSON: Bool)
-    /// Fetch a snapshot from that node, in parts; under a number that is used once.
+    /// Fetch a snapshot from that node in parts. `id` is never reused.
     case fetch(id: UInt64, SnapshotReference, from: NodeID)
-    /// The fetch is of no use any more.
+    /// Cancel the fetch.
     case cancelFetch(id: UInt64)
     /// A step in the comparison of the replicas' states.
     indirect case consistency(ConsistencyEffect)
-    /// Something for the clients and the people who look at the node: any effect of the replica but those
-    /// about disks and peers.
+    /// An effect for clients and observability: any replica effect that does not concern disks or peers.
     case client(ReplicaEffect)
 }

@@ -5,7 +5,7 @@ import Replication
 public enum OutOfService: Sendable, Equatable {
     /// Its state differed from the majority's at this log index.
     case diverged(at: LogIndex)
-    /// Most voters, or their leader, have another history. This is the only reason that can end by itself.
+    /// Most voters, or their leader, have another history. This is the only transient reason.
     case foreignHistory
     /// It is the only voter of its history, and a cluster with another history counts it as a member.
     case claimedByOtherHistory

@@ -1,42 +1,43 @@
-// One node's dealings with one other: what waits to be told, what is on its way, what was heard.
+// A node's communication state with one peer: queued messages, requests in flight and received batches.
 import Consensus
 public import Primitives
 public import Replication
 import Wire
 
-/// The node's dealings with one peer.
+/// A node's link to one peer.
 public struct PeerLink: Sendable {
-    /// A request of the peer that is not answered yet.
+    /// A request from the peer that awaits its response.
     struct Held {
         var id: PeerRequestID
         var since: Instant
-        /// The answer waits until this much is on disk, so that it can tell so.
+        /// The response waits until this persist is durable, so that it can carry the acknowledgement.
         var releaseAfter: UInt64
         var wantsJSON: Bool
     }
 
-    /// Bounds on one link.
+    /// The limits of one link.
     struct Limits {
-        /// Requests under way at a time: while they are, messages gather for the next one. A hand-over has
-        /// one more.
+        /// The maximum number of requests in flight. Further messages accumulate for the next request. A
+        /// leadership transfer may use one more.
         var inFlight = 3
-        /// How long a request of the peer may be held for the sake of an answer that carries more.
+        /// How long a response may be delayed so that it can carry more messages.
         var hold = Instant.Span.milliseconds(5)
-        /// Messages that may wait; beyond, the oldest consensus messages are dropped, which Raft tolerates.
+        /// The maximum number of queued messages. Beyond it the oldest are dropped, which Raft tolerates.
         var outbox = 8192
-        /// Bytes of messages in one request over a fast line.
+        /// The maximum bytes of messages per request on a fast link.
         var batchBytes = 4 << 20
-        /// Beyond how many bytes a request is large.
+        /// The size above which a request counts as large.
         var large = 128 << 10
-        /// The same where requests take longer than ``slow``: there each that is in vain holds up others.
+        /// The same threshold when requests take longer than ``slow``, because each redundant request then
+        /// delays others.
         var largeIfSlow = 16 << 10
         var slow = Instant.Span.milliseconds(100)
-        /// How long the entries of a request that is large only there are not sent again: of several
-        /// connections over a thin line one may get nothing for seconds.
+        /// How long to suppress resending the entries of a request that is large only by the slow threshold.
+        /// It is limited because one of several connections on a low-bandwidth link may stall for seconds.
         var trust = Instant.Span.milliseconds(700)
-        /// How long the peer may take to acknowledge what is large before it is sent again.
+        /// How long the peer may take to acknowledge large entries before they are resent.
         var acknowledgement = Instant.Span.seconds(2)
-        /// How many later batches of the peer may have come before a hand-over that still counts.
+        /// The number of later batches that may overtake a leadership transfer message before it is ignored.
         var handOverLateness: UInt64 = 8
     }
 
@@ -44,43 +45,43 @@ public struct PeerLink: Sendable {
     let limits = Limits()
     /// Messages that wait to be sent.
     public private(set) var outbox: [PeerMessage] = []
-    /// That the peer is to take over, where that must not wait behind anything.
+    /// A leadership transfer message that bypasses the outbox.
     private var handOver: PeerMessage?
     private(set) var held: [Held] = []
     private(set) var inFlight: [UInt64: InFlight] = [:]
-    /// How many of them are large.
+    /// The number of large requests in flight.
     private var largeOnes = 0
-    /// Large entries that have arrived, until when they need not be sent again: the peer acknowledges them
-    /// when they are on its disk.
+    /// Large entries that were delivered, and until when resending is suppressed. The peer acknowledges them
+    /// only once they are durable.
     private var arrived: [(entries: EntryRange, until: Instant)] = []
-    /// When the peer last refused entries, since it lacks some that go before.
+    /// When the peer last rejected entries because it lacked earlier ones.
     private var refusedAt: Instant?
     private var lastBatch: UInt64 = 0
     private var seen = BatchWindow()
-    /// Bytes of messages in the next request: about what the line carries in a second.
+    /// The size limit of the next request: about one second of the link's bandwidth.
     private(set) var room: Int
 
-    /// Messages handed to the peer.
+    /// The number of messages sent to the peer.
     public private(set) var sent: UInt64 = 0
-    /// Messages heard from it.
+    /// The number of messages received from the peer.
     public private(set) var received: UInt64 = 0
-    /// Messages dropped unsent for want of room.
+    /// The number of messages dropped because the outbox was full.
     public private(set) var dropped: UInt64 = 0
-    /// Requests that got no answer.
+    /// The number of requests that got no response.
     public private(set) var failures: UInt64 = 0
-    /// Batches that had come before.
+    /// The number of duplicate batches received.
     public private(set) var duplicates: UInt64 = 0
-    /// Smoothed time from a request to its answer; includes the peer's disk when it waits for that.
+    /// The smoothed round-trip time. It includes the peer's disk write if the response waits for it.
     public private(set) var roundTrip: Instant.Span?
-    /// When it was last heard.
+    /// The time of the last batch from the peer.
     public private(set) var lastHeard: Instant?
-    /// When the last request was answered that took longer than ``Limits/slow``.
+    /// When the last request completed that took longer than ``Limits/slow``.
     private var lastSlow: Instant?
-    /// When the last large request was answered that took over a second, and what it carried in one.
+    /// When the last large request completed that took over a second, and its bytes per second.
     private var lastThin: (at: Instant, bytes: Int)?
 
-    /// About what the line carries in a second, if several large requests took longer than that. A minute
-    /// later nobody knows whether it is still so.
+    /// Returns the estimated bytes per second if several large requests took over a second. The estimate
+    /// expires after a minute.
     package func thinness(at now: Instant) -> Int? {
         guard room <= limits.batchBytes / 4, let lastThin, now - lastThin.at < .seconds(60) else {
             return nil
@@ -90,13 +91,13 @@ public struct PeerLink: Sendable {
 
     struct InFlight {
         var since: Instant
-        /// Forwarded writes in it, to be given back if it certainly never arrived.
+        /// The forwarded writes in the request, to be returned if it definitely did not arrive.
         var requests: [RequestID]
         var isLarge: Bool
         var bytes: Int
         /// The log entries in it, if it is large.
         var entries: [EntryRange]
-        /// Until when they are not sent again.
+        /// Until when resending them is suppressed.
         var trustedUntil: Instant
     }
 
@@ -105,16 +106,16 @@ public struct PeerLink: Sendable {
         room = limits.batchBytes
     }
 
-    /// Whether the last request got no answer.
+    /// Whether the last request got no response.
     public private(set) var isFailing = false
-    /// Beyond how many bytes the next request is large.
+    /// The size above which the next request counts as large.
     private var large: Int { roundTrip ?? .zero > limits.slow ? limits.largeIfSlow : limits.large }
-    /// Whether there is room for messages that nobody repeats.
+    /// Whether the outbox can accept messages that are never retransmitted.
     public var hasRoomForNotes: Bool { outbox.count < limits.outbox / 2 }
 
-    /// Puts a message in line. Answers the forwarded writes that had to be given up for want of room.
+    /// Queues a message. Returns the forwarded writes that were dropped because the outbox overflowed.
     mutating func enqueue(_ message: PeerMessage, at now: Instant) -> [RequestID] {
-        // What takes long is not lost: sent again, it would take longer.
+        // A slow request is not lost, and resending it would only slow the link further.
         if largeOnes > 0 || !arrived.isEmpty, let entries = EntryRange(message), isUnderWay(entries, at: now)
         {
             return []
@@ -132,7 +133,7 @@ public struct PeerLink: Sendable {
         return given
     }
 
-    /// Notes a batch of the peer; false if it was seen before.
+    /// Records a batch from the peer. Returns false if it is a duplicate.
     mutating func note(_ envelope: Envelope, at now: Instant) -> Bool {
         var isNew = seen.insert(envelope.batch, of: envelope.incarnation)
         if isPlanted(.takesBatchTwice) { isNew = true }
@@ -150,8 +151,8 @@ public struct PeerLink: Sendable {
         return true
     }
 
-    /// Whether a message of the batch that was noted last is a hand-over from long ago. The leader has given
-    /// that up, and would lose its office for nothing; or it repeats it with each heartbeat.
+    /// Whether a message in the last recorded batch is a stale leadership transfer. The leader has either
+    /// aborted it and would be deposed needlessly, or resends it with each heartbeat.
     func isOutdated(_ message: PeerMessage, of batch: UInt64) -> Bool {
         if isPlanted(.heedsLateHandOver) { return false }
         return message.handsOver && seen.lateness(of: batch) > limits.handOverLateness
@@ -159,14 +160,14 @@ public struct PeerLink: Sendable {
 
     mutating func hold(_ request: Held) { held.append(request) }
 
-    /// Requests held in this turn wait until this much is on disk.
+    /// Makes the requests held in this turn wait until persist `sequence` is durable.
     mutating func scheduleHeld(after sequence: UInt64) {
         for place in held.indices where held[place].releaseAfter == .max {
             held[place].releaseAfter = sequence
         }
     }
 
-    /// All of them, for the peer is none any more.
+    /// Removes and returns all held requests, because the peer was removed.
     mutating func releaseHeld() -> [Held] {
         defer { held = [] }
         return held
@@ -174,36 +175,38 @@ public struct PeerLink: Sendable {
 
     mutating func forget(_ id: PeerRequestID) { held.removeAll { $0.id == id } }
 
-    /// When ``nextAnswer(durable:at:)`` may have something to do without anything else happening.
+    /// When ``nextResponse(durable:at:)`` is next due.
     var deadline: Instant { held.first.map { $0.since + limits.hold } ?? .never }
 
-    /// The held request to be answered now, and with what; nil if none is ripe.
+    /// Returns a held request that is ready for its response, with the messages to include; nil if there is
+    /// none.
     mutating func nextAnswer(durable: UInt64, at now: Instant) -> (Held, [PeerMessage], batch: UInt64)? {
         guard
             let place = held.firstIndex(where: { $0.releaseAfter <= durable || now >= $0.since + limits.hold }
             )
         else { return nil }
         let request = held.remove(at: place)
-        // Nobody tells whether an answer has arrived, so what is large waits for a request.
+        // Delivery of a response is not confirmed, so large messages wait for a request.
         return (request, takeMessages(areSmall: true).messages, nextBatch())
     }
 
-    /// Messages to be sent in a request now; nil if there are none, too much is under way, or an answer is
-    /// about to carry them.
+    /// Returns the messages to send in a request now. Nil if there are none, too many requests are in flight,
+    /// or a response will soon carry them.
     mutating func nextBatch(at now: Instant) -> (messages: [PeerMessage], batch: UInt64)? {
         if inFlight.count <= limits.inFlight, let message = handOver.take() {
             sent += 1
             return ([message], begin([message], bytes: message.encodedSizeHint, at: now))
         }
         guard !outbox.isEmpty, held.isEmpty, inFlight.count < limits.inFlight else { return nil }
-        // The last place is for what is small, lest signs of life wait for a thin line. There one large
-        // request follows the other: beside each other the later one may arrive first, and is refused.
+        // The last slot is reserved for small messages, so that heartbeats don't wait on a low-bandwidth
+        // link. On such a link large requests are sent one at a time, because a later one could arrive first
+        // and be rejected.
         let isThin = room < limits.batchBytes
         let (messages, bytes) = takeMessages(areSmall: largeOnes >= (isThin ? 1 : limits.inFlight - 1))
         return messages.isEmpty ? nil : (messages, begin(messages, bytes: bytes, at: now))
     }
 
-    /// Puts a request on the list of those under way, and answers its number.
+    /// Registers a request as in flight and returns its batch number.
     private mutating func begin(_ messages: [PeerMessage], bytes: Int, at now: Instant) -> UInt64 {
         let batch = nextBatch()
         let isLarge = bytes > large
@@ -215,14 +218,14 @@ public struct PeerLink: Sendable {
         return batch
     }
 
-    /// Takes a request off the list of those under way.
+    /// Removes a request from those in flight.
     private mutating func end(_ batch: UInt64) -> InFlight? {
         guard let request = inFlight.removeValue(forKey: batch) else { return nil }
         if request.isLarge { largeOnes -= 1 }
         return request
     }
 
-    /// Whether the first of these entries is in a large request under way, waits behind it, or has arrived.
+    /// Whether the first of these entries is in a large request in flight, is queued, or was delivered.
     private func isUnderWay(_ entries: EntryRange, at now: Instant) -> Bool {
         arrived.contains { $0.until > now && $0.entries.holdsBeginning(of: entries) }
             || inFlight.values.contains {
@@ -231,7 +234,7 @@ public struct PeerLink: Sendable {
             || outbox.contains { EntryRange($0)?.holdsBeginning(of: entries) ?? false }
     }
 
-    /// A large request has ended after so long.
+    /// Adapts the batch size to the duration of a large request.
     private mutating func adapt(to span: Instant.Span, bytes: Int, at now: Instant) {
         if span > .seconds(1) {
             if isPlanted(.batchesIgnoreLine) { return }
@@ -259,17 +262,17 @@ public struct PeerLink: Sendable {
         roundTrip = Instant.Span(nanoseconds: smoothed.nanoseconds + change)
     }
 
-    /// How long the oldest request under way has been waiting for its answer.
+    /// Returns the age of the oldest request in flight.
     func longestWait(at now: Instant) -> Instant.Span {
         inFlight.values.reduce(.zero) { max($0, now - $1.since) }
     }
 
-    /// Whether requests take long at present.
+    /// Whether requests are currently slow.
     func isSlow(at now: Instant) -> Bool {
         longestWait(at: now) > limits.slow || lastSlow.map { now - $0 < .seconds(1) } ?? false
     }
 
-    /// A request got no answer. Answers its forwarded writes, if it certainly never arrived.
+    /// Records a request without a response. Returns its forwarded writes if it definitely did not arrive.
     mutating func failed(_ batch: UInt64, reached: Bool) -> [RequestID] {
         failures += 1
         isFailing = true
@@ -278,8 +281,8 @@ public struct PeerLink: Sendable {
         return reached ? [] : request.requests
     }
 
-    /// A batch was lost on its way, or its answer was, and nobody says so: neither does it show how long the
-    /// way takes, nor may its writes be given back. On a link that is cut, silence counts as failure.
+    /// Records the silent loss of a batch or its response. It gives no round-trip sample, and its writes must
+    /// not be returned. On a partitioned link it counts as a failure.
     mutating func lost(_ batch: UInt64, isCut: Bool) {
         _ = end(batch)
         guard isCut else { return }
@@ -332,13 +335,13 @@ public struct PeerLink: Sendable {
 }
 
 extension PeerMessage {
-    /// Whether it asks the receiver to take over.
+    /// Whether the message transfers leadership to the receiver.
     fileprivate var handsOver: Bool {
         guard case .consensus(let message) = self, case .timeoutNow = message.body else { return false }
         return true
     }
 
-    /// Whether it says that the sender did not take entries.
+    /// Whether the message rejects an append.
     fileprivate var refusesEntries: Bool {
         guard case .consensus(let message) = self, case .appendResponse(let response) = message.body,
             case .rejected = response.outcome

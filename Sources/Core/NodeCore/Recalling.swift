@@ -1,17 +1,16 @@
 import Primitives
 
-/// What a node that starts with a vote asks the others: whether they remember more of it than its folder
-/// holds.
+/// Checks at startup whether a voter's data directory is stale, by asking the peers for its last known state.
 ///
-/// A folder that was put back from an older copy has the vote that the node had then, and does not know what
-/// it promised later. The others may. So the node abstains until they were asked; but it does not wait for
-/// long for who is silent, lest one dead member costs the vote of another.
+/// A directory restored from an older copy still says that the node may vote, but lacks its later votes and
+/// acknowledgements. The peers may remember those, so the node abstains until it has queried them. It waits
+/// only briefly for silent peers, so that one dead member does not cost another's vote.
 struct Recalling: Sendable {
-    /// How long the others are waited for once one has answered. Shorter than an election timeout.
+    /// How long to wait for the other peers after the first reply. Shorter than an election timeout.
     static var courtesy: Instant.Span { .milliseconds(300) }
-    /// How long anybody is waited for: without another member nothing is decided anyway.
+    /// How long to wait for any reply. Without another member there is no quorum anyway.
     static var silence: Instant.Span { .seconds(1) }
-    /// How long those are asked who have not answered. Who comes back later may still know better.
+    /// How long to keep querying silent peers, because one that returns later may still reveal lost state.
     static var perseverance: Instant.Span { .seconds(30) }
 
     private enum Peer { case asked, unreached, answered }
@@ -27,17 +26,17 @@ struct Recalling: Sendable {
         begun = now
     }
 
-    /// Asks a peer that the data directory did not know.
+    /// Also queries a peer that the data directory did not list.
     mutating func add(_ peer: NodeID) {
         guard !peers.contains(where: { $0.id == peer }) else { return }
         peers.append((peer, .asked))
         inquiry.add(peer)
     }
 
-    /// When there is something to ask, or no need to wait any more.
+    /// When the next query is due or the wait ends.
     func deadline(hasVote: Bool) -> Instant { min(inquiry.deadline, hasVote ? end : patience) }
 
-    /// Until when an answer is waited for.
+    /// When the node stops waiting for replies.
     private var patience: Instant { min(begun + Self.silence, firstAnswer + Self.courtesy) }
     private var end: Instant { begun + Self.perseverance }
 
@@ -45,7 +44,7 @@ struct Recalling: Sendable {
         inquiry.questions(at: now)
     }
 
-    /// A member has answered, and knows nothing better; or it could not be reached.
+    /// Records that a member replied without revealing lost state, or was unreachable.
     mutating func note(_ node: NodeID, hasAnswered: Bool, at now: Instant) {
         guard let place = peers.firstIndex(where: { $0.id == node }), peers[place].state != .answered else {
             return
@@ -56,11 +55,11 @@ struct Recalling: Sendable {
         inquiry.ask(node, at: hasAnswered ? .never : now + pause)
     }
 
-    /// Whether the node may have its vote: nobody who can be asked knows better.
+    /// Whether the node may vote: no reachable peer has revealed lost state.
     func isSatisfied(at now: Instant) -> Bool {
         now >= patience || (firstAnswer != .never && !peers.contains { $0.state == .asked })
     }
 
-    /// Whether nobody is asked any more.
+    /// Whether the queries have ended.
     func isOver(at now: Instant) -> Bool { now >= end || !peers.contains { $0.state != .answered } }
 }

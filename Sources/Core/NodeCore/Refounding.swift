@@ -1,18 +1,18 @@
-// Data folders that begin with a state. The members of a new cluster get that of a backup, all of them the
-// same, at the same place in the log, as if they had been stopped together; who joins a cluster gets what it
-// has.
+// Creates data directories with an initial state. All members of a restored cluster get the backup's state at
+// the same log position, as if they had been stopped together. A joining node gets its cluster's state.
 public import Consensus
 import Primitives
 public import Store
 public import WAL
 
-/// Puts a state into an empty data folder.
+/// Initializes an empty data directory with a state.
 ///
 /// - Parameters:
-///   - position: the last entry of the log that the state holds.
-///   - members: who belonged to the cluster then.
-///   - disk number: what tells this folder from any other; random.
-///   - hasVote: false if the node may have promised something before: it then rejoins as after a lost disk.
+///   - position: the last log entry that the state includes.
+///   - members: the configuration at that position.
+///   - diskNumber: a random ID that distinguishes this directory from all others.
+///   - hasVote: false if the node may have voted or acknowledged entries before. It then rejoins as after a
+///     lost disk.
 public func refound<D: Disk>(
     _ settings: RestoreSettings, with keyspace: Keyspace, at position: LogPosition, members: Configuration,
     diskNumber: UInt64, salt: UInt32, hasVote: Bool = true, on disk: D,
@@ -22,12 +22,12 @@ public func refound<D: Disk>(
         var folder = try DataFolder(disk: disk, path: settings.dataDirectory)
         if let identity = folder.identity {
             throw RestoreError(
-                "the data folder \(settings.dataDirectory) has data of node \(identity.nodeName): use an "
-                    + "empty one")
+                "the data directory \(settings.dataDirectory) contains data of node "
+                    + "\(identity.nodeName); use an empty one")
         }
         if try hasLostIdentity(folder, disk) { throw DataFolderError.unidentified(path: folder.path) }
-        // Without a vote until everything is there. And the folder is this node's only once it has the state:
-        // what is cut short before can be begun anew, and what is cut short later counts as a lost disk.
+        // Withhold the vote until everything is written, and write the identity only after the state. An
+        // interruption before the identity can be retried, and one after it counts as a lost disk.
         var standing = Standing(disk: diskNumber, hasVote: false)
         try standing.write(to: folder.path, on: disk)
         try disk.createDirectory(folder.checkpointDirectory)

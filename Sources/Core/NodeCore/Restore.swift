@@ -1,36 +1,36 @@
-// From a data folder to a replica: identity, newest sound checkpoint, log, replay.
+// Recovers a replica from a data directory: verifies the identity, loads the newest valid checkpoint and
+// replays the log.
 public import Consensus
 public import Primitives
 public import Replication
 public import Store
 public import WAL
 
-/// Whose data folder it is, and how the replica is to be run.
+/// The expected owner of a data directory, and the replica's options.
 public struct RestoreSettings: Sendable {
-    /// The folder.
+    /// The path of the data directory.
     public var dataDirectory: String
     /// The node's name, for error messages.
     public var nodeName: String
     /// The cluster that the node belongs to.
     public var cluster: ClusterID
-    /// The members that the node was started with, by number; none if the folder has to know them.
+    /// The IDs of the initial members; empty if the data directory must provide them.
     public var voters: [NodeID]
-    /// How consensus is run; names the node's number.
+    /// The Raft options, including the node's ID.
     public var options: Raft.Options
-    /// Bounds on what the replica holds.
+    /// The replica's limits.
     public var replicaLimits = Replica.Limits()
-    /// Sizes of the log.
+    /// The log's size limits.
     public var logLimits = WAL.Limits()
-    /// Bounds of the store; those of the group.
+    /// The store's limits, which must match the group's.
     public var storeLimits = Store.Limits()
-    /// What this folder is told from all others by if it is empty or has lost something, a random number. The
-    /// node then abstains until it has asked the others: see ``Entitlement``. Nil for who founds a cluster
-    /// alone.
+    /// A random disk ID, assigned if the directory is empty or has lost data. The node then abstains until it
+    /// has queried its peers: see ``VoteEligibility``. Nil for a node that bootstraps a cluster alone.
     public var newDisk: UInt64?
-    /// Whether all that the log holds is taken for committed: when those are lost who could say what is.
+    /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
     public var takesWholeLog = false
 
-    /// Makes settings with the default bounds.
+    /// Creates settings with the default limits.
     public init(
         dataDirectory: String, nodeName: String, cluster: ClusterID, voters: [NodeID], options: Raft.Options
     ) {
@@ -42,43 +42,43 @@ public struct RestoreSettings: Sendable {
     }
 }
 
-/// Why a node can't start from its data folder; in words, with what to do about it.
+/// The reason why a node can't start from its data directory, with advice.
 public struct RestoreError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// For people.
+    /// The message for the operator.
     public let description: String
 
     init(_ description: String) { self.description = description }
 }
 
-/// What was found in the data folder, made ready. Frozen, so that its owner may take it apart.
+/// The state recovered from a data directory. Frozen, so that the caller can consume its fields separately.
 @frozen public struct Restored<D: Disk>: ~Copyable {
-    /// The folder, locked for as long as this exists.
+    /// The data directory, locked for as long as this value exists.
     public var folder: DataFolder<D>
     /// The log, open for appending.
     public var log: WriteAheadLog<D>
     /// The checkpoints.
     public var checkpoints: CheckpointStore<D>
-    /// The state up to the last entry that is known to be committed, and what the log holds beyond.
+    /// The state up to the last entry known to be committed, and the log's later entries.
     public var replica: Replica
-    /// Whether the node has its vote; nil if nothing is written of that, and so it has.
+    /// Whether the node may vote. Nil if nothing is recorded, in which case it may.
     public var standing: Standing?
     /// See ``RestoreSettings/newDisk``.
     public var newDisk: UInt64?
-    /// What people should know of what was found.
+    /// Recovery messages for the operator.
     public var notes: [String]
 
-    /// The replica, of which nothing is kept here: what it holds can go when it lets go of it.
+    /// Moves the replica out, so that this value does not keep its memory alive.
     public mutating func takeReplica() -> Replica {
         defer { replica.clear() }
         return replica
     }
 }
 
-/// Opens the data folder and brings the state up to the last entry that is known to be committed. An empty
-/// folder becomes this node's, with an empty state.
+/// Opens the data directory and replays the log up to the last entry known to be committed. An empty
+/// directory is initialized for this node with an empty state.
 ///
 /// - Parameters:
-///   - seed: for the choices of consensus, and of the identity of a new folder.
+///   - seed: the random seed for Raft and for a new directory's identity.
 public func restore<D: Disk>(
     _ settings: RestoreSettings, disk: D, seed: UInt64, now: Instant
 ) throws(RestoreError) -> Restored<D> {
@@ -116,7 +116,7 @@ public func restore<D: Disk>(
             limits: settings.logLimits)
         notes += log.recovered.notes
         if log.recovered.isCutShort, let newDisk = settings.newDisk {
-            // Written down before the log goes on, after which nothing shows it any more.
+            // Record this before the log is written again, which would erase the evidence.
             standing = Standing(disk: newDisk, hasVote: false)
             try standing?.write(to: folder.path, on: disk)
         }
@@ -126,17 +126,16 @@ public func restore<D: Disk>(
         let differs =
             position.index >= log.terms.base.index && log.terms.term(at: position.index) != position.term
         if isPast || differs {
-            // A snapshot of the leader was made durable, and the crash came before the log began anew after
-            // it.
+            // The node crashed after a leader's snapshot became durable, but before the log was reset.
             try log.reset(to: base.reference.position, hardState: log.hardState)
         }
         guard log.terms.firstIndex <= base.keyspace.appliedIndex.next else {
             throw RestoreError(
-                "the log in \(folder.logDirectory) begins at entry \(log.terms.firstIndex), but the newest "
-                    + "sound checkpoint ends at \(base.keyspace.appliedIndex): a checkpoint is missing or "
-                    + "damaged")
+                "the log in \(folder.logDirectory) begins at entry \(log.terms.firstIndex), but the "
+                    + "newest valid checkpoint ends at \(base.keyspace.appliedIndex): a checkpoint is "
+                    + "missing or damaged")
         }
-        // The older one and the log stand for all that these held: they must not pass for sound ones later.
+        // The older checkpoint and the log cover these, and they must not be mistaken for valid ones later.
         for position in base.damaged { try checkpoints.remove(position) }
         var abstains = settings.newDisk != nil
         if isPlanted(.emptyDiskVotes), standing?.hasVote == false { abstains = false }
@@ -163,7 +162,7 @@ func hasLostIdentity<D: Disk>(_ folder: borrowing DataFolder<D>, _ disk: D) thro
     return try disk.list(folder.logDirectory).contains { $0.hasSuffix(".log") }
 }
 
-/// Removes what an attempt to begin with a state has left that was cut short.
+/// Removes the files left by an interrupted attempt to seed the directory.
 private func removeLeftovers<D: Disk>(
     in folder: borrowing DataFolder<D>, _ disk: D
 ) throws(DataFolderError) {
@@ -177,8 +176,8 @@ private func removeLeftovers<D: Disk>(
     }
 }
 
-/// What the folder knows of the node's vote. A folder that is nobody's yet gets that first: so one that has
-/// an identity and nothing about a vote was in use before there was such a file.
+/// Returns the directory's voter state. A new directory gets it before its identity, so a directory with an
+/// identity but no voter state predates that file.
 private func findStanding<D: Disk>(
     in folder: borrowing DataFolder<D>, _ newDisk: UInt64, _ disk: D
 ) throws(DataFolderError) -> Standing? {
@@ -192,16 +191,16 @@ private func findStanding<D: Disk>(
     return standing
 }
 
-/// A state to start from, and where it came from.
+/// The state from which replay starts, and its checkpoint.
 private struct Base {
     var keyspace: Keyspace
     var reference: SnapshotReference
-    /// Checkpoints that are of no use.
+    /// The checkpoints that could not be loaded.
     var damaged: [LogPosition] = []
 }
 
-/// The newest checkpoint that is sound, or the empty state: the log goes back to the older one of those that
-/// are kept.
+/// Loads the newest valid checkpoint, or the empty state. The log reaches back to the oldest retained
+/// checkpoint.
 private func newestCheckpoint<D: Disk>(
     _ store: CheckpointStore<D>, _ settings: RestoreSettings, notes: inout [String]
 ) throws -> Base {
@@ -210,7 +209,7 @@ private func newestCheckpoint<D: Disk>(
         do {
             let (keyspace, header) = try store.load(candidate.position, limits: settings.storeLimits)
             guard header.cluster == settings.cluster else {
-                throw RestoreError("checkpoint \(candidate.position) is of another cluster")
+                throw RestoreError("checkpoint \(candidate.position) belongs to another cluster")
             }
             let configuration = try Configuration(decoding: header.configuration)
             return Base(
@@ -253,7 +252,7 @@ extension CheckpointStore {
     }
 }
 
-/// Applies what the log holds up to the known commit index, and hands the rest to the replica.
+/// Applies the log up to the known commit index, and passes the remaining entries to the replica.
 private func replay<D: Disk>(
     _ settings: RestoreSettings, _ log: inout WriteAheadLog<D>, _ base: inout Base, abstains: Bool,
     seed: UInt64, now: Instant
@@ -275,7 +274,7 @@ private func replay<D: Disk>(
                     break
                 }
                 _ = base.keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
-                // Nobody waits for anything yet.
+                // No clients are waiting yet.
                 _ = base.keyspace.takeNews()
             case .configuration:
                 members = try Configuration(decoding: entry.payload)
@@ -294,7 +293,7 @@ private func replay<D: Disk>(
         hardState: hardState, snapshot: base.reference, log: log.terms,
         configurations: log.recovered.configurations)
     if isPlanted(.forgetsLoggedMembers) { restored.configurations = [] }
-    // Who is alone has nobody to ask.
+    // A single node has no peers to query.
     let list = base.keyspace.memberList
     restored.abstains = abstains && (list.version > 0 ? list.staying.count : settings.voters.count) > 1
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)

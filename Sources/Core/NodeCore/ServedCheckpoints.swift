@@ -1,18 +1,18 @@
-// Checkpoints go bad on disk while the node runs on. Its state in memory is sound, but peers that need the
-// checkpoint would fetch and refuse it for ever: so its checksums are compared as it is read for them.
+// A checkpoint can become corrupt on disk while the node runs. The state in memory is fine, but peers would
+// fetch and reject that checkpoint forever, so its checksums are verified as it is served.
 
 import Consensus
 import Primitives
 import Store
 
-/// What is known of the checkpoints that peers fetch: how far each transfer was sound, and which are damaged.
+/// Tracks the verification of each checkpoint transfer, and which checkpoints are corrupt.
 struct ServedCheckpoints: Sendable {
-    /// So many transfers are followed at a time; of more the oldest are left to the peers' own checks.
+    /// The maximum number of transfers verified at a time. Older ones are left to the peers' own checks.
     static let transferLimit = 16
-    /// The least time between two reports of damage; it doubles each time, lest a disk that gives back
-    /// nothing good is written to again and again.
+    /// The minimum time between two corruption reports. It doubles each time, so that a failing disk is not
+    /// rewritten continuously.
     static let leastPause = Instant.Span.seconds(10)
-    /// The most time between two reports of damage.
+    /// The maximum time between two corruption reports.
     static let mostPause = Instant.Span.seconds(300)
 
     private struct Transfer: Sendable {
@@ -27,11 +27,11 @@ struct ServedCheckpoints: Sendable {
     private var nextReport = Instant.zero
     private var pause = leastPause
 
-    /// Whether a checkpoint was found damaged, and not written anew since.
+    /// Whether a checkpoint was found corrupt and has not been rewritten since.
     func isDamaged(_ position: LogPosition) -> Bool { damages.contains { $0.position == position } }
 
-    /// These bytes of a checkpoint were read for a peer: at this offset, of so many in all. False if they are
-    /// damaged. Each transfer has to begin at the beginning, and go on where it was.
+    /// Verifies bytes read for a peer at `offset` of a checkpoint of `total` bytes. Returns false if they are
+    /// corrupt. Only transfers that read sequentially from the start are verified.
     mutating func take(
         _ bytes: [UInt8], of position: LogPosition, at offset: UInt64, total: UInt64
     ) -> Bool {
@@ -52,7 +52,7 @@ struct ServedCheckpoints: Sendable {
                 return true
             }
             try transfer.inspector.finish()
-            // The disk gives back what was written.
+            // The disk works, so reset the backoff.
             pause = Self.leastPause
             return true
         } catch {
@@ -61,13 +61,13 @@ struct ServedCheckpoints: Sendable {
         }
     }
 
-    /// A checkpoint can't be used.
+    /// Marks a checkpoint as corrupt.
     mutating func noteDamage(of position: LogPosition, _ reason: String) {
         transfers.removeAll { $0.position == position }
         if !isDamaged(position) { damages.append((position, reason)) }
     }
 
-    /// Why a damaged checkpoint can't be used, if it is time to say so.
+    /// Returns the reason why a checkpoint is corrupt, if a report is due.
     mutating func report(_ position: LogPosition, at now: Instant) -> String? {
         guard let damage = damages.first(where: { $0.position == position }), now >= nextReport else {
             return nil
@@ -77,13 +77,13 @@ struct ServedCheckpoints: Sendable {
         return damage.reason
     }
 
-    /// This checkpoint is there anew, and the other damaged ones are gone.
+    /// Records that a new checkpoint was written and the corrupt ones were removed.
     mutating func replaced() {
         damages.removeAll()
         transfers.removeAll()
     }
 
-    /// This checkpoint is there anew.
+    /// Records that this checkpoint was rewritten.
     mutating func replaced(_ position: LogPosition) {
         damages.removeAll { $0.position == position }
         transfers.removeAll { $0.position == position }

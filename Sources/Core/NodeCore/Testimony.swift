@@ -2,16 +2,16 @@ public import Consensus
 import Primitives
 import WAL
 
-/// What a member says when another one that has just started asks it.
+/// A member's reply to the query of a node that has just started.
 public struct Testimony: Sendable, Equatable {
-    /// What its own folder knows; none if it can't tell whether there is a cluster.
+    /// The member's voter state, or `none` if it doesn't know whether a cluster exists.
     public var standing: Founding.Answer
     /// The last entry that it knows to be committed.
     public var committed: LogPosition
-    /// What it remembers of who asks; nil if nothing.
+    /// The last known state of the querying node, if any.
     public var recollection: Recollection?
 
-    /// Makes the testimony with these parts.
+    /// Creates a reply.
     public init(
         standing: Founding.Answer, committed: LogPosition = .origin, recollection: Recollection? = nil
     ) {
@@ -20,13 +20,13 @@ public struct Testimony: Sendable, Equatable {
         self.recollection = recollection
     }
 
-    /// What a release means that does not know the question.
+    /// The implied reply of a release that does not support the query.
     public static var unaware: Testimony { Testimony(standing: .unaware) }
 }
 
 extension Testimony {
-    /// A line of what is committed, one of what it remembers, if anything, and then the standing as in a
-    /// folder, if it can tell.
+    /// Encodes a line with the committed position, an optional line with the last known state, and then the
+    /// voter state, if known, in its file format.
     public func encode() -> [UInt8] {
         var text = "committed \(committed.index) \(committed.term)\n"
         if let known = recollection {
@@ -36,7 +36,7 @@ extension Testimony {
         return Array(text.utf8) + standing.encode()
     }
 
-    /// Reads what ``encode()`` wrote; nil for anything else.
+    /// Decodes the output of ``encode()``. Returns nil for anything else.
     public init?(decoding bytes: [UInt8]) {
         self.init(standing: .none)
         var rest = bytes[...]
@@ -56,7 +56,7 @@ extension Testimony {
         guard encode() == bytes else { return nil }
     }
 
-    /// Takes a line off the front if it begins with this word.
+    /// Removes the first line if it begins with `title`, and returns its numbers.
     private static func numbers(after title: String, in bytes: inout ArraySlice<UInt8>) -> [UInt64]? {
         guard bytes.starts(with: title.utf8), let end = bytes.firstIndex(of: 10) else { return nil }
         defer { bytes = bytes[(end + 1)...] }

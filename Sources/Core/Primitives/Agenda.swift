@@ -1,19 +1,19 @@
-/// What is due when: a binary heap of instants, the first at its root.
+/// A binary min-heap of deadlines.
 ///
-/// Nothing is taken out before its turn. An entry that does not count any more, because what it stands for
-/// has ended or is due at another time, is recognised by its owner when it comes first, and passed over.
+/// Entries can't be removed early. The caller recognises a cancelled or rescheduled entry when it reaches the
+/// top, and skips it.
 public struct Agenda<ID: Sendable>: Sendable {
     @usableFromInline var heap: [(at: Instant, id: ID)] = []
 
-    /// The entries, in the order of a heap.
+    /// The entries, in heap order.
     @inlinable public var entries: [(at: Instant, id: ID)] { heap }
 
-    /// Nothing is due.
+    /// Creates an empty heap.
     @inlinable public init() {}
 
     /// The earliest entry.
     @inlinable public var first: (at: Instant, id: ID)? { heap.first }
-    /// How many entries there are.
+    /// The number of entries.
     @inlinable public var count: Int { heap.count }
 
     /// Adds an entry.
@@ -26,7 +26,7 @@ public struct Agenda<ID: Sendable>: Sendable {
         }
     }
 
-    /// Takes out the earliest entry. There must be one.
+    /// Removes the earliest entry. The heap must not be empty.
     @inlinable public mutating func removeFirst() {
         let last = heap.removeLast()
         guard !heap.isEmpty else { return }

@@ -30,16 +30,16 @@ public enum Base64 {
         }
     }
 
-    /// The bytes that `text` stands for, or nil unless it is canonical padded base 64.
+    /// Decodes `text`, or returns nil unless it is canonical padded base 64.
     public static func decode(_ text: [UInt8]) -> [UInt8]? { decode(text.span) }
 
-    /// The bytes that `text` stands for, or nil unless it is canonical padded base 64.
+    /// Decodes `text`, or returns nil unless it is canonical padded base 64.
     public static func decode(_ text: ArraySlice<UInt8>) -> [UInt8]? { decode(text.span) }
 
-    /// The bytes that `text` stands for, or nil unless it is canonical padded base 64.
+    /// Decodes `text`, or returns nil unless it is canonical padded base 64.
     public static func decode(_ text: some Collection<UInt8>) -> [UInt8]? { decode(Array(text)) }
 
-    /// The bytes that `text` stands for, or nil unless it is canonical padded base 64.
+    /// Decodes `text`, or returns nil unless it is canonical padded base 64.
     public static func decode(_ text: Span<UInt8>) -> [UInt8]? {
         guard text.count % 4 == 0 else { return nil }
         var output: [UInt8] = []
@@ -60,7 +60,7 @@ public enum Base64 {
             output.append(UInt8(group >> 16 & 255))
             output.append(UInt8(group >> 8 & 255))
             output.append(UInt8(group & 255))
-            // Bits that the padding leaves over must be zero, so that there is one form only.
+            // The unused bits before the padding must be zero, so that the encoding is unique.
             let spare: UInt32 = padding == 2 ? 0xffff : padding == 1 ? 0xff : 0
             guard group & spare == 0 else { return nil }
             group = 0

@@ -1,21 +1,21 @@
-// Little-endian numbers, LEB128 varints and length-prefixed bytes: the alphabet of every binary form we
-// write.
+// Little-endian integers, LEB128 varints and length-prefixed bytes, from which all our binary formats are
+// built.
 
 /// Appends numbers and bytes to a buffer.
 public struct ByteWriter: Sendable {
-    /// What was written so far.
+    /// The bytes written so far.
     public private(set) var bytes: [UInt8]
 
-    /// Starts with an empty buffer that has room for `capacity` bytes.
+    /// Creates a writer with `capacity` bytes reserved.
     public init(capacity: Int = 0) {
         bytes = []
         bytes.reserveCapacity(capacity)
     }
 
-    /// Goes on after what `bytes` holds.
+    /// Creates a writer that appends to `bytes`.
     public init(continuing bytes: consuming [UInt8]) { self.bytes = bytes }
 
-    /// Takes the buffer out and leaves an empty one.
+    /// Returns the buffer and leaves the writer empty.
     public mutating func take() -> [UInt8] {
         defer { bytes = [] }
         return bytes
@@ -24,18 +24,19 @@ public struct ByteWriter: Sendable {
     /// Empties the buffer but keeps its storage.
     public mutating func clear() { bytes.removeAll(keepingCapacity: true) }
 
-    /// How many bytes were written.
+    /// The number of bytes written.
     public var count: Int { bytes.count }
 
-    /// One byte.
+    /// Writes one byte.
     public mutating func byte(_ value: UInt8) { bytes.append(value) }
 
-    /// A number in its full width, least significant byte first.
+    /// Writes a fixed-width little-endian integer.
     public mutating func fixed<Number: FixedWidthInteger>(_ value: Number) {
         unsafe withUnsafeBytes(of: value.littleEndian) { unsafe bytes.append(contentsOf: $0) }
     }
 
-    /// Seven bits a byte, least significant first, the top bit saying that more follow (LEB128).
+    /// Writes an unsigned LEB128 varint: seven bits per byte, least significant first, with the top bit set
+    /// if more follow.
     public mutating func varint(_ value: UInt64) {
         var rest = value
         while rest > 127 {
@@ -45,27 +46,27 @@ public struct ByteWriter: Sendable {
         bytes.append(UInt8(rest))
     }
 
-    /// A counter as a varint.
+    /// Writes a counter as a varint.
     public mutating func counter(_ value: some Counter) { varint(value.rawValue) }
 
-    /// A signed number, zigzag-coded so that small magnitudes stay short.
+    /// Writes a signed integer in zigzag encoding, so that small magnitudes stay short.
     public mutating func signed(_ value: Int64) {
         varint(UInt64(bitPattern: value << 1 ^ value >> 63))
     }
 
-    /// A truth value as one byte.
+    /// Writes a Boolean as one byte.
     public mutating func bool(_ value: Bool) { bytes.append(value ? 1 : 0) }
 
-    /// Bytes as they are, without a length.
+    /// Writes bytes without a length prefix.
     public mutating func raw(_ value: some Collection<UInt8>) { bytes.append(contentsOf: value) }
 
-    /// Bytes behind their number.
+    /// Writes length-prefixed bytes.
     public mutating func sized(_ value: some Collection<UInt8>) {
         varint(UInt64(value.count))
         bytes.append(contentsOf: value)
     }
 
-    /// Text in UTF-8 behind its length in bytes.
+    /// Writes length-prefixed UTF-8.
     public mutating func string(_ value: String) { sized(value.utf8) }
 
     /// Overwrites bytes that were written before, for lengths and checksums known only afterwards.
@@ -76,17 +77,17 @@ public struct ByteWriter: Sendable {
     }
 }
 
-/// Why bytes could not be read.
+/// A decoding error.
 public enum ByteReaderError: Error, Equatable, Sendable {
     /// The bytes end before the value does.
     case truncated
-    /// A value is not one that the writer would have written.
+    /// The encoding is invalid or not canonical.
     case malformed
 }
 
-/// Reads what a ``ByteWriter`` wrote, and refuses anything else: it never traps on hostile bytes.
+/// Reads the output of a ``ByteWriter`` and rejects anything else. It never traps on untrusted input.
 public struct ByteReader: Sendable {
-    /// The bytes to read; the slice that is left shrinks from the front.
+    /// The unread bytes.
     public private(set) var rest: ArraySlice<UInt8>
 
     /// Reads from the beginning of `bytes`.
@@ -97,22 +98,22 @@ public struct ByteReader: Sendable {
     /// Whether everything was read.
     public var isAtEnd: Bool { rest.isEmpty }
 
-    /// One byte.
+    /// Reads one byte.
     public mutating func byte() throws(ByteReaderError) -> UInt8 {
         guard let first = rest.first else { throw .truncated }
         rest = rest[(rest.startIndex + 1)...]
         return first
     }
 
-    /// A number of up to 64 bits in its full width.
+    /// Reads a fixed-width integer of up to 64 bits.
     public mutating func fixed<Number: FixedWidthInteger>(
         _: Number.Type = Number.self
     ) throws(ByteReaderError) -> Number {
         Number(truncatingIfNeeded: try littleEndian(Number.bitWidth / 8))
     }
 
-    /// The next `size` bytes, eight at most, as a number. What is generic is not made for its type in other
-    /// modules unless it is short, so the work is here.
+    /// Reads a little-endian integer of `size` bytes, at most eight. Not generic, because other modules
+    /// specialize only short generic functions.
     public mutating func littleEndian(_ size: Int) throws(ByteReaderError) -> UInt64 {
         guard rest.count >= size else { throw .truncated }
         var value: UInt64 = 0
@@ -123,7 +124,7 @@ public struct ByteReader: Sendable {
         return value
     }
 
-    /// A varint; longer forms than needed and numbers beyond 64 bits are refused.
+    /// Reads a varint. Rejects overlong encodings and values beyond 64 bits.
     public mutating func varint() throws(ByteReaderError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
@@ -144,25 +145,25 @@ public struct ByteReader: Sendable {
         throw .truncated
     }
 
-    /// A varint that fits an `Int`.
+    /// Reads a varint that fits an `Int`.
     public mutating func count() throws(ByteReaderError) -> Int {
         guard let value = Int(exactly: try varint()) else { throw .malformed }
         return value
     }
 
-    /// A counter.
+    /// Reads a counter.
     public mutating func counter<Value: Counter>(_: Value.Type = Value.self) throws(ByteReaderError) -> Value
     {
         Value(try varint())
     }
 
-    /// A zigzag-coded signed number.
+    /// Reads a zigzag-encoded signed integer.
     public mutating func signed() throws(ByteReaderError) -> Int64 {
         let coded = try varint()
         return Int64(bitPattern: coded >> 1) ^ -Int64(bitPattern: coded & 1)
     }
 
-    /// A truth value; any byte but 0 and 1 is refused.
+    /// Reads a Boolean. Rejects any byte other than 0 and 1.
     public mutating func bool() throws(ByteReaderError) -> Bool {
         switch try byte() {
         case 0: return false
@@ -171,7 +172,7 @@ public struct ByteReader: Sendable {
         }
     }
 
-    /// The next `count` bytes, without a copy.
+    /// Reads `count` bytes without copying.
     public mutating func raw(_ count: Int) throws(ByteReaderError) -> ArraySlice<UInt8> {
         guard count >= 0, rest.count >= count else { throw .truncated }
         let middle = rest.startIndex + count
@@ -179,18 +180,18 @@ public struct ByteReader: Sendable {
         return rest[..<middle]
     }
 
-    /// Bytes behind their number, without a copy.
+    /// Reads length-prefixed bytes without copying.
     public mutating func sized() throws(ByteReaderError) -> ArraySlice<UInt8> {
         try raw(try count())
     }
 
-    /// UTF-8 text behind its length; ill-formed text is refused.
+    /// Reads length-prefixed UTF-8. Rejects invalid text.
     public mutating func string() throws(ByteReaderError) -> String {
         guard let text = String(checked: try sized()) else { throw .malformed }
         return text
     }
 
-    /// Demands that nothing is left.
+    /// Throws if any bytes remain.
     public func expectEnd() throws(ByteReaderError) {
         guard rest.isEmpty else { throw .malformed }
     }

@@ -1,38 +1,38 @@
-/// Which slots have to be looked at, and when: a timing wheel with one entry for each slot at most times.
+/// A timing wheel that reports which slots are due, usually with one entry per slot.
 ///
-/// A deadline that moves away costs nothing: the entry stays where it is, and when its tick comes the slot
-/// says how long it really has. Only a deadline that comes nearer makes a second entry; the first is then
-/// found to be stale. So ten thousand idle connections cost nothing in a turn, and a little every minute.
+/// Postponing a deadline is free: the entry stays, and the slot's real deadline is checked when it fires.
+/// Only an earlier deadline adds a second entry, which makes the first stale. So ten thousand idle
+/// connections cost nothing per loop iteration, and a little each minute.
 public struct DeadlineWheel: Sendable {
-    /// Nanoseconds in a tick: how much later than its deadline a slot may be reported.
+    /// The tick length in nanoseconds, which is the most by which a slot is reported late.
     public static let tick: Int64 = 25_000_000
-    /// A power of two. Later deadlines wait in the last bucket and are put in again.
+    /// A power of two. Later deadlines go in the last bucket and are reinserted when it fires.
     private static let bucketCount = 1024
     /// No tick: the slot has no valid entry.
     public static let none = Int64.max
 
     private var buckets = [[UInt32]](repeating: [], count: bucketCount)
     private var occupied = [UInt64](repeating: 0, count: bucketCount / 64)
-    /// The last tick that was looked at.
+    /// The last tick processed.
     private var current: Int64
 
-    /// A wheel that stands at `now`.
+    /// Creates a wheel whose current time is `now`.
     public init(at now: Instant) { current = now.nanoseconds / Self.tick }
 
-    /// The tick at which a slot with this deadline should be looked at.
+    /// Returns the tick at which a slot with this deadline should be checked.
     public func tick(for deadline: Instant) -> Int64 {
         let whole = deadline.nanoseconds / Self.tick
         return min(max(whole + 1, current + 1), current + Int64(Self.bucketCount) - 1)
     }
 
-    /// Enters a slot for a tick that ``tick(for:)`` gave.
+    /// Inserts a slot at a tick returned by ``tick(for:)``.
     public mutating func insert(_ slot: UInt32, at tick: Int64) {
         let bucket = Int(tick) & (Self.bucketCount - 1)
         buckets[bucket].append(slot)
         occupied[bucket >> 6] |= 1 << UInt64(bucket & 63)
     }
 
-    /// Moves on and takes out the entries that have come due, with their ticks.
+    /// Advances to `now` and moves the due entries, with their ticks, into `due`.
     public mutating func advance(to now: Instant, into due: inout [(slot: UInt32, tick: Int64)]) {
         let target = now.nanoseconds / Self.tick
         while let tick = nextTick, tick <= target {
@@ -50,7 +50,7 @@ public struct DeadlineWheel: Sendable {
         return Instant(nanoseconds: tick * Self.tick)
     }
 
-    /// The first tick after ``current`` that has entries; all of them lie within one turn of the wheel.
+    /// The first tick after ``current`` that has entries. All entries lie within one revolution of the wheel.
     private var nextTick: Int64? {
         let start = Int(current + 1) & (Self.bucketCount - 1)
         for step in 0...occupied.count {

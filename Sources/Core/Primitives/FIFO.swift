@@ -1,25 +1,25 @@
-/// First in, first out.
+/// A first-in, first-out queue.
 public struct FIFO<Element: Sendable>: Sendable {
     private var elements: [Element] = []
     private var head = 0
 
-    /// Nothing waits.
+    /// Creates an empty queue.
     public init() {}
 
-    /// Whether nothing waits.
+    /// Whether the queue is empty.
     public var isEmpty: Bool { head == elements.count }
-    /// How many wait.
+    /// The number of elements.
     public var count: Int { elements.count - head }
 
-    /// Adds an element behind all others.
+    /// Adds an element at the end.
     public mutating func append(_ element: Element) { elements.append(element) }
 
-    /// Takes the element that has waited longest.
+    /// Removes and returns the oldest element.
     public mutating func next() -> Element? {
         guard head < elements.count else { return nil }
         let element = elements[head]
         head += 1
-        // Moving the rest costs no more than what was taken since.
+        // Compact only when the move is amortized by the elements already removed.
         if head == elements.count || head > 4096 && head * 2 > elements.count {
             elements.removeFirst(head)
             head = 0

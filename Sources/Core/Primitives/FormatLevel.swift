@@ -1,10 +1,10 @@
-// Nodes of two releases work side by side while a cluster is brought up to date. Each form that the earlier
-// one can't read came with a level, and is written only once the cluster has agreed on that level.
+// During a rolling upgrade, nodes of two releases run together. Each format that the older release can't read
+// has a level, and is written only after the cluster has agreed on that level.
 
-/// What a build can read: every command, row, checkpoint and message up to this level.
+/// A format version: a build can read every command, row, checkpoint and message up to its level.
 ///
-/// A cluster begins with ``first``. When all its members read a higher level, its leader puts that into the
-/// log, and from then on earlier releases can't take part any more.
+/// A cluster starts at ``first``. When all members support a higher level, the leader records it in the log,
+/// and older releases can no longer participate.
 public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number of the level.
     public let rawValue: UInt16
@@ -12,36 +12,36 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     /// The level with this number.
     public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
-    /// What releases read that know no levels.
+    /// The level of releases that predate format levels.
     public static let first = FormatLevel(1)
-    /// From this one on, the log can say that its time was ahead.
+    /// Allows the log's time to be set back.
     public static let timeTurnsBack = FormatLevel(2)
-    /// From this one on, values have content types.
+    /// Adds content types to values.
     public static let contentTypes = FormatLevel(2)
-    /// From this one on, members can be changed.
+    /// Adds membership changes.
     public static let members = FormatLevel(2)
-    /// From this one on, every node shows the others that it knows the cluster's key.
+    /// Adds peer authentication with the cluster key.
     public static let provenPeers = FormatLevel(2)
-    /// From this one on, there are users, roles, tokens, limits and quotas.
+    /// Adds users, roles, tokens, limits and quotas.
     public static let users = FormatLevel(2)
-    /// From this one on, leases learn step by step that very many of their keys were deleted.
+    /// Adds incremental cleanup of leases after very many of their keys are deleted.
     public static let sweptLeases = FormatLevel(2)
-    /// From this one on, the state holds the random identity of its history.
+    /// Adds the history's random identity to the state.
     public static let historyIdentity = FormatLevel(3)
-    /// From this one on, replicas exchange digests of their state.
+    /// Adds the exchange of state digests between replicas.
     public static let stateDigests = FormatLevel(3)
-    /// From this one on, the state holds a memory budget for its caches.
+    /// Adds a memory budget for caches to the state.
     public static let cacheBudget = FormatLevel(3)
-    /// From this one on, a process can take over a group membership and fence its holder.
+    /// Lets a process take over a group membership and fence its holder.
     public static let memberFencing = FormatLevel(3)
-    /// From this one on, nodes prove a generated secret to each other, and encrypt their datagrams.
+    /// Adds peer authentication with a generated secret, and encrypted datagrams.
     public static let peerSecret = FormatLevel(3)
-    /// From this one on, leases, requests and derived tokens have owners, which writes are checked against.
+    /// Adds owners to leases, requests and derived tokens. Writes are checked against them.
     public static let owners = FormatLevel(3)
-    /// What this build reads.
+    /// The highest level that this build reads.
     public static let newest = FormatLevel(3)
 
-    /// Whether a later level reads more.
+    /// Orders by number.
     public static func < (a: FormatLevel, b: FormatLevel) -> Bool { a.rawValue < b.rawValue }
 
     /// The number.

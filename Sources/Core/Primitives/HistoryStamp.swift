@@ -1,4 +1,5 @@
-/// Says which history a replica's state belongs to. Peers compare stamps before they accept messages.
+/// Identifies the history that a replica's state belongs to. Peers compare stamps before they accept
+/// messages.
 public struct HistoryStamp: Hashable, Sendable {
     /// A digest of the state that a restore began with; nil in a history that began empty.
     ///
@@ -14,17 +15,17 @@ public struct HistoryStamp: Hashable, Sendable {
         (self.origin, self.id, self.since) = (origin, id, since)
     }
 
-    /// Whether the state was restored and has not got its identity and its new numbers yet.
+    /// Whether the state was restored and has not yet received its identity and its new counter values.
     public var isPendingRestore: Bool { origin != nil && id == nil }
 
-    /// Writes the binary form, in which zero stands for nil.
+    /// Writes the binary encoding, in which zero means nil.
     public func encode(into writer: inout ByteWriter) {
         writer.fixed(origin ?? 0)
         writer.fixed(id?.rawValue ?? 0)
         writer.varint(since.rawValue)
     }
 
-    /// Reads the binary form.
+    /// Reads the binary encoding.
     public init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let origin: UInt64 = try reader.fixed()
         let id: UInt64 = try reader.fixed()

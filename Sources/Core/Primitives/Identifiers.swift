@@ -1,81 +1,81 @@
-// Counters and names that must never be mixed up are types of their own: a log index is not a revision,
-// a term is not a node.
+// Counters and identifiers have distinct types, so that a log index can't be confused with a revision, or a
+// term with a node ID.
 
-/// A whole number that counts something: ordered, hashable, and only ever compared with its own kind.
+/// A typed unsigned counter: ordered, hashable, and comparable only with its own type.
 public protocol Counter: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The number itself.
+    /// The numeric value.
     var rawValue: UInt64 { get }
-    /// Makes the counter with this number.
+    /// Creates a counter from its numeric value.
     init(_ rawValue: UInt64)
 }
 
 extension Counter {
-    /// The first value, before anything was counted.
+    /// The initial value.
     public static var zero: Self { Self(0) }
-    /// The value after this one. Stops the process at 2^64 - 1.
+    /// The next value. Traps at 2^64 - 1.
     public var next: Self { Self(rawValue + 1) }
-    /// The value before this one. Stops the process at zero.
+    /// The previous value. Traps at zero.
     public var previous: Self { Self(rawValue - 1) }
     /// The number in decimal.
     public var description: String { String(rawValue) }
 
     /// Orders by number.
     public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
-    /// Counts forward. Stops the process on overflow.
+    /// Adds `steps`. Traps on overflow.
     public static func + (a: Self, steps: UInt64) -> Self { Self(a.rawValue + steps) }
-    /// Counts back. Stops the process below zero.
+    /// Subtracts `steps`. Traps below zero.
     public static func - (a: Self, steps: UInt64) -> Self { Self(a.rawValue - steps) }
-    /// How many steps lie from `b` up to `a`. Stops the process if `a` is less than `b`.
+    /// Returns the distance from `b` to `a`. Traps if `a` is less than `b`.
     public static func - (a: Self, b: Self) -> UInt64 { a.rawValue - b.rawValue }
 }
 
-/// A node of the cluster. Numbers are given once and never used again for another node.
+/// Identifies a node of the cluster. IDs are never reused.
 public struct NodeID: Counter {
-    /// The number itself; zero is no node.
+    /// The numeric value. Zero means no node.
     public let rawValue: UInt64
-    /// Makes the identifier with this number.
+    /// Creates a node ID.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
 /// A Raft term (Raft thesis, section 3.3): the logical clock of leadership.
 public struct Term: Counter {
-    /// The number itself; zero is before the first election.
+    /// The numeric value. It is zero before the first election.
     public let rawValue: UInt64
-    /// Makes the term with this number.
+    /// Creates a term.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// The place of an entry in the replicated log; the first entry is at 1.
+/// The index of an entry in the replicated log. The first entry is at 1.
 public struct LogIndex: Counter {
-    /// The number itself; zero is before the first entry.
+    /// The numeric value. Zero precedes the first entry.
     public let rawValue: UInt64
-    /// Makes the index with this number.
+    /// Creates a log index.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// The store's version: it grows by one with each command that changes something.
+/// The store's version. Each command that changes something increments it.
 public struct Revision: Counter {
-    /// The number itself; an empty store is at 1, as in etcd, so that 0 can mean "none".
+    /// The numeric value. An empty store is at 1, as in etcd, so that 0 can mean "none".
     public let rawValue: UInt64
-    /// Makes the revision with this number.
+    /// Creates a revision.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
 /// One of several consensus groups that may share a node. There is one today.
 public struct GroupID: Counter {
-    /// The number itself.
+    /// The numeric value.
     public let rawValue: UInt64
-    /// Makes the identifier with this number.
+    /// Creates a group ID.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// The only group of today's clusters.
     public static let first = GroupID(1)
 }
 
-/// Identifies a cluster, so that a node, a file or a message of another one is refused.
+/// Identifies a cluster, so that nodes, files and messages from another cluster are rejected.
 public struct ClusterID: Counter {
-    /// The number itself.
+    /// The numeric value.
     public let rawValue: UInt64
-    /// Makes the identifier with this number.
+    /// Creates a cluster ID.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// Sixteen hexadecimal digits.
     public var description: String { hexadecimal(rawValue, digits: 16) }
@@ -83,28 +83,28 @@ public struct ClusterID: Counter {
 
 /// Identifies one history of a cluster: the log that began with one bootstrap or one restore.
 ///
-/// A ``ClusterID`` follows from names, so two unrelated logs can share it. They never share this.
+/// A ``ClusterID`` is derived from names, so two unrelated logs can share it. They never share a history ID.
 public struct HistoryID: Counter {
-    /// The number itself.
+    /// The numeric value.
     public let rawValue: UInt64
-    /// Makes the identifier with this number.
+    /// Creates a history ID.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// Sixteen hexadecimal digits.
     public var description: String { hexadecimal(rawValue, digits: 16) }
 }
 
-/// Identifies one client request, so that its outcome can be told and a repeat recognised.
+/// Identifies a client request, so that its outcome can be reported and a retry recognised.
 public struct RequestID: Hashable, Sendable, CustomStringConvertible {
-    /// Milliseconds since 1970 in the upper 48 bits, then 16 bits of the node's own.
+    /// Milliseconds since 1970 in the upper 48 bits, then 16 bits chosen by the node.
     public let high: UInt64
-    /// Bits of the node and a counter that make it unique.
+    /// Node-specific bits and a counter, which make the ID unique.
     public let low: UInt64
-    /// Makes the identifier with these halves.
+    /// Creates an ID from its halves.
     public init(high: UInt64, low: UInt64) {
         self.high = high
         self.low = low
     }
-    /// The request id of entries that no client asked for.
+    /// The request ID of entries that no client requested.
     public static let none = RequestID(high: 0, low: 0)
 
     /// Reads 26 characters of Crockford's base 32, in either case; nil for anything else.
@@ -141,7 +141,7 @@ public func hexadecimal(_ number: UInt64, digits: Int) -> String {
     return String(repeating: "0", count: max(0, digits - text.utf8.count)) + text
 }
 
-/// FNV-1a, 64 bits: a stable hash for identifiers, never for data that an enemy may choose.
+/// Returns the 64-bit FNV-1a hash, which is stable and suits identifiers. Do not use it for untrusted data.
 public func fnv1a(_ bytes: some Sequence<UInt8>, seed: UInt64 = 0xcbf2_9ce4_8422_2325) -> UInt64 {
     var hash = seed
     for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01b3 }

@@ -1,45 +1,46 @@
-// Time is an input: pure code is handed instants and never reads a clock.
+// Time is an input: pure code receives instants and never reads a clock.
 
 /// A point on a node's monotonic clock, in nanoseconds from an arbitrary origin.
 public struct Instant: Hashable, Comparable, Sendable {
     /// Nanoseconds since the origin.
     public let nanoseconds: Int64
-    /// Makes the instant this many nanoseconds after the origin.
+    /// Creates an instant from nanoseconds since the origin.
     public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
     /// The origin.
     public static let zero = Instant(nanoseconds: 0)
-    /// An instant that never comes.
+    /// An instant later than all others.
     public static let never = Instant(nanoseconds: .max)
 
     /// Orders by time.
     public static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }
-    /// The instant a span later; never beyond ``never``.
+    /// Adds a duration, saturating at ``never``.
     public static func + (a: Instant, span: Span) -> Instant {
         let (sum, overflow) = a.nanoseconds.addingReportingOverflow(span.nanoseconds)
         return overflow ? .never : Instant(nanoseconds: sum)
     }
-    /// The span from `b` to `a`, negative if `a` is earlier.
+    /// Returns the duration from `b` to `a`, which is negative if `a` is earlier.
     public static func - (a: Instant, b: Instant) -> Span {
         Span(nanoseconds: a.nanoseconds &- b.nanoseconds)
     }
 }
 
 extension Instant {
-    /// A length of time in nanoseconds. Eight bytes, where the standard library's `Duration` has sixteen.
+    /// A duration in nanoseconds. It takes eight bytes, whereas the standard library's `Duration` takes
+    /// sixteen.
     public struct Span: Hashable, Comparable, Sendable {
-        /// The length; negative spans lead back in time.
+        /// The length, which may be negative.
         public let nanoseconds: Int64
-        /// Makes a span of this many nanoseconds.
+        /// Creates a duration from nanoseconds.
         public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
-        /// No time at all.
+        /// The zero duration.
         public static let zero = Span(nanoseconds: 0)
-        /// A span of milliseconds; saturates beyond 292 years.
+        /// Returns a duration in milliseconds, saturating at 292 years.
         public static func milliseconds(_ count: Int) -> Span { scaled(count, 1_000_000) }
-        /// A span of microseconds; saturates beyond 292 years.
+        /// Returns a duration in microseconds, saturating at 292 years.
         public static func microseconds(_ count: Int) -> Span { scaled(count, 1_000) }
-        /// A span of seconds; saturates beyond 292 years.
+        /// Returns a duration in seconds, saturating at 292 years.
         public static func seconds(_ count: Int) -> Span { scaled(count, 1_000_000_000) }
 
         /// Whole milliseconds, rounded towards zero.
@@ -49,11 +50,11 @@ extension Instant {
 
         /// Orders by length.
         public static func < (a: Span, b: Span) -> Bool { a.nanoseconds < b.nanoseconds }
-        /// The sum. Stops the process on overflow.
+        /// Returns the sum. Traps on overflow.
         public static func + (a: Span, b: Span) -> Span { Span(nanoseconds: a.nanoseconds + b.nanoseconds) }
-        /// The difference. Stops the process on overflow.
+        /// Returns the difference. Traps on overflow.
         public static func - (a: Span, b: Span) -> Span { Span(nanoseconds: a.nanoseconds - b.nanoseconds) }
-        /// The span `factor` times. Stops the process on overflow.
+        /// Multiplies a duration by `factor`. Traps on overflow.
         public static func * (a: Span, factor: Int) -> Span {
             Span(nanoseconds: a.nanoseconds * Int64(factor))
         }
@@ -65,12 +66,11 @@ extension Instant {
     }
 }
 
-/// A point in civil time as the wall clock tells it: milliseconds since 1970-01-01T00:00:00Z, without leap
-/// seconds.
+/// A wall-clock time: milliseconds since 1970-01-01T00:00:00Z, without leap seconds.
 public struct WallTime: Hashable, Comparable, Sendable {
     /// Milliseconds since 1970.
     public let milliseconds: Int64
-    /// Makes the time this many milliseconds after 1970.
+    /// Creates a time from milliseconds since 1970.
     public init(milliseconds: Int64) { self.milliseconds = milliseconds }
     /// Orders by time.
     public static func < (a: WallTime, b: WallTime) -> Bool { a.milliseconds < b.milliseconds }
@@ -80,7 +80,7 @@ public struct WallTime: Hashable, Comparable, Sendable {
         let civil = self.civil
         var text: [UInt8] = []
         text.reserveCapacity(24)
-        // Byte by byte: an answer may have thousands of times.
+        // Formatted by hand for speed: a response may contain thousands of timestamps.
         func add(_ number: Int, digits: Int, then mark: Unicode.Scalar) {
             var scale = 1
             for _ in 1..<digits { scale *= 10 }
@@ -102,7 +102,7 @@ public struct WallTime: Hashable, Comparable, Sendable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// The `Date` header's form (RFC 9110, section 5.6.7), as in `Sun, 22 Nov 2026 10:52:33 GMT`.
+    /// The format of the `Date` header (RFC 9110, section 5.6.7), as in `Sun, 22 Nov 2026 10:52:33 GMT`.
     public var httpDate: String {
         let civil = self.civil
         let weekdays = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
@@ -114,17 +114,18 @@ public struct WallTime: Hashable, Comparable, Sendable {
 
     private func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
 
-    /// A time as the Gregorian calendar has it, in UTC.
+    /// The components of a time in the Gregorian calendar, in UTC.
     public struct Civil: Sendable {
-        /// Months and days count from 1 on.
+        /// The date. Months and days start at 1.
         public let year, month, day: Int
-        /// From Sunday on, which is 0.
+        /// The day of the week, where Sunday is 0.
         public let weekday: Int
         /// The time of the day.
         public let hour, minute, second, millisecond: Int
     }
 
-    /// The time in the calendar, after Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
+    /// The calendar components, computed as in Howard Hinnant's "chrono-Compatible Low-Level Date
+    /// Algorithms".
     public var civil: Civil {
         let dayMilliseconds = 86_400_000
         let total = Int(milliseconds)

@@ -1,10 +1,10 @@
-/// A member for large values that are asked something for each request or turn.
+/// A stored property that makes the compiler pass a large, frequently used struct by address.
 ///
-/// The compiler copies such a value whole for most calls of a method that changes nothing. One that holds an
-/// existential can't be loaded into registers, so its address is passed instead.
+/// Otherwise the compiler copies the whole struct for most calls of nonmutating methods. A struct that
+/// contains an existential is address-only, so it is not copied.
 public struct KeptInPlace: Sendable {
     private let nothing: (any Sendable)? = nil
 
-    /// It holds nothing.
+    /// Creates the marker.
     public init() {}
 }

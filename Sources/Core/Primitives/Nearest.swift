@@ -1,5 +1,5 @@
-/// The candidate that takes the fewest single-character changes to reach, unless that is more than half of
-/// it.
+/// Returns the candidate with the smallest edit distance to `name`, unless that exceeds half the candidate's
+/// length.
 public func nearest(to name: String, among candidates: [String]) -> String? {
     var best: (name: String, distance: Int)?
     for candidate in candidates {
@@ -10,8 +10,8 @@ public func nearest(to name: String, among candidates: [String]) -> String? {
     return best.name
 }
 
-/// Insertions, deletions, substitutions and swaps of neighbours that lead from `a` to `b` (optimal string
-/// alignment, after Damerau 1964).
+/// Returns the number of insertions, deletions, substitutions and adjacent transpositions that turn `a` into
+/// `b` (optimal string alignment, after Damerau 1964).
 private func editDistance(_ a: [UInt8], _ b: [UInt8]) -> Int {
     var beforeLast = [Int](repeating: 0, count: b.count + 1)
     var last = Array(0...b.count)

@@ -1,76 +1,75 @@
-// Bugs that a test build brings back on demand, to see whether the simulator convicts them: a simulator that
-// finds nothing may be blind. Each is one that a Raft implementation or a coordination service really had.
+// Bugs that a test build can enable on demand, to verify that the simulator detects them. Each occurred in a
+// real Raft implementation or coordination service.
 //
-// A product build has none of them: `isPlanted` is then the constant false, and the compiler drops what hangs
-// on it. A test build is made with `-Xswiftc -DPARLEY_PLANTED`.
+// In a production build `isPlanted` is the constant false, so the compiler removes the buggy code. Make a
+// test build with `-Xswiftc -DPARLEY_PLANTED`.
 
-/// A known bug that a test build can bring back. The letters and numbers are those of a catalogue of bugs
-/// that such services had: E elections, L log, S snapshots, R reads, A applying, D disks, C clients, LK
-/// leases and locks, W watches, M members; F forgetting and Q queues, work and messages, which it does not
-/// have.
+/// A known bug that a test build can enable. The prefixes classify the bugs: E elections, L log, S snapshots,
+/// R reads, A applying, D disks, C clients, LK leases and locks, W watches, M membership, F lost state, Q
+/// queues, tasks and messages.
 public enum PlantedBug: UInt8, CaseIterable, Sendable {
     // MARK: Elections
 
-    /// E1: gives its vote to everybody who asks in a term.
+    /// E1: a node votes for every candidate in a term.
     case votesTwice
-    /// E2: a leader votes for another candidate of its own term, whatever that one's log is like.
+    /// E2: a leader votes for another candidate in its own term, regardless of its log.
     case leaderVotes
-    /// E3: term and vote go to the disk in two writes, and only the first is awaited before the vote leaves.
+    /// E3: term and vote are separate writes, and the vote is sent after only the first.
     case voteNotAwaited
-    /// E3: the vote is not among what is written.
+    /// E3: the vote is not written to disk.
     case voteNotWritten
-    /// E4: messages of older terms are heeded like those of the present one.
+    /// E4: messages from older terms are handled as if they were current.
     case heedsOldTerms
-    /// E4: a term leaves the node before it is durable.
+    /// E4: a term is sent to peers before it is durable.
     case tellsTermTooEarly
-    /// E5: positions of logs are compared as vectors, not by term and then by index.
+    /// E5: log positions are compared as vectors, not by term and then by index.
     case comparesLogsAsVectors
     /// E5: the longer log counts as more up-to-date, whatever its last term is.
     case comparesLogLengths
-    /// E6: half of an even number of voters passes for a majority.
+    /// E6: half of an even number of voters counts as a majority.
     case smallEvenQuorum
-    /// E6: one voter less than a majority decides.
+    /// E6: one voter less than a majority counts as a quorum.
     case smallQuorum
-    /// E10: the promise of a pre-vote overwrites the vote of the present term.
+    /// E10: granting a pre-vote overwrites the vote of the current term.
     case preVoteTakesVote
-    /// E12: voters that hear the old leader refuse the one it hands over to.
+    /// E12: voters in contact with the old leader reject its transferee.
     case refusesTransferredVote
-    /// E14: a leader goes on proposing while it hands over.
+    /// E14: a leader keeps proposing during a leadership transfer.
     case proposesDuringTransfer
     /// E15: a node that was restarted does not campaign.
     case restartsAsleep
-    /// E16: a node votes against a leader that it hears.
+    /// E16: a node votes for a candidate despite recent contact with a leader.
     case forgetsLiveLeader
-    /// E17: a leader that hears no quorum goes on leading.
+    /// E17: a leader without contact with a quorum does not step down.
     case leadsWithoutQuorum
 
     // MARK: Members
 
-    /// M1: a leader changes the members before it has committed anything in its term.
+    /// M1: a leader changes the membership before it has committed an entry in its term.
     case changesMembersEarly
-    /// M2: while the voters change, a majority of the new ones decides.
+    /// M2: during joint consensus, a majority of the new voters alone is a quorum.
     case newVotersDecideAlone
-    /// M3: the last step of a change of the voters is proposed again and again until it is committed.
+    /// M3: leaving joint consensus is proposed repeatedly until it is committed.
     case leavesJointAgain
-    /// M4: the members are changed again before the last change is committed.
+    /// M4: a membership change starts before the previous one is committed.
     case changesMembersInParallel
-    /// M5: members stay in use whose entry was removed from the log.
+    /// M5: a configuration stays in use after its entry is truncated.
     case keepsRemovedMembers
-    /// M6: who joins has its vote before it holds anything.
+    /// M6: a joining node becomes a voter before it has caught up.
     case votesBeforeItHolds
-    /// M7: a checkpoint names the members of the one before it.
+    /// M7: a checkpoint records the previous checkpoint's configuration.
     case checkpointKeepsMembers
-    /// M8: nobody is given a vote while any voter is down.
+    /// M8: no learner is promoted while any voter is down.
     case waitsForAllVoters
-    /// M9: a new cluster that begins with an old one's state keeps its members, too.
+    /// M9: a cluster restored from an old one's state also keeps its members.
     case newClusterKeepsMembers
-    /// M10: a leader goes on sending the log to who was removed.
+    /// M10: a leader keeps replicating to a removed member.
     case leadsRemovedMembers
-    /// M11: a node that starts finds no changes of the members in its log.
+    /// M11: a starting node ignores the configuration entries in its log.
     case forgetsLoggedMembers
-    /// M12: a leader changes the members beside the log.
+    /// M12: a leader changes the membership without a log entry.
     case changesMembersBesideLog
-    /// M13: what nodes of another cluster say is heeded.
+    /// M13: messages from another cluster are accepted.
     case heedsOtherClusters
     /// H1: messages of a node with another history are accepted.
     case acceptsForeignHistory
@@ -81,7 +80,7 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
 
     // MARK: Log
 
-    /// L1: an append that was seen before cuts off what follows it.
+    /// L1: a duplicate append truncates the entries after it.
     case truncatesOnDuplicate
     /// L2: an entry of an older term is committed by counting replicas (figure 8 of the Raft paper).
     case commitsOldTerm
@@ -89,280 +88,280 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     case skipsPreviousTerm
     /// L4: an entry is committed when the leader has it.
     case commitsWithoutQuorum
-    /// L5: a follower's commit index jumps beyond its log.
+    /// L5: a follower's commit index advances beyond its log.
     case commitsBeyondLog
-    /// L5: a follower commits what it has when an append does not fit its log.
+    /// L5: a follower commits its entries when it rejects an append.
     case commitsBeyondMatch
-    /// L5: a heartbeat tells a follower to commit what it is not known to hold.
+    /// L5: a heartbeat's commit index exceeds the follower's match index.
     case heartbeatTellsAll
-    /// L7: what a follower is known to hold goes back when its answers overtake each other.
+    /// L7: a follower's match index decreases when its responses are reordered.
     case matchGoesBack
     /// L8: a follower acknowledges entries that it has not synced.
     case acknowledgesTooEarly
     /// L8: a leader counts itself for entries that it has not synced.
     case leaderCountsUnsynced
-    /// L13: entries that are too large for an append are left out of it, and the next ones take their places.
+    /// L13: entries too large for an append are omitted, and later ones take their indexes.
     case packsLargeEntriesWrongly
-    /// L14: the sync of an entry that was replaced counts for the one that replaced it.
+    /// L14: the sync of an overwritten entry counts for its replacement.
     case oldSyncCountsForNew
     /// L18: the cache keeps entries that were replaced in the log.
     case cacheKeepsReplaced
 
     // MARK: Snapshots
 
-    /// S1: a checkpoint that is finished late replaces the newer one of the leader.
+    /// S1: a checkpoint that finishes late replaces the leader's newer one.
     case lateCheckpointReplacesNewer
-    /// S2: a snapshot that is older than what was applied meanwhile is put in its place.
+    /// S2: a snapshot older than the applied state is installed.
     case installsOlderSnapshot
-    /// S3: the index of a damaged checkpoint is adopted, with the state of the one before.
+    /// S3: a corrupt checkpoint's index is adopted with the previous checkpoint's state.
     case adoptsDamagedIndex
-    /// S6: a checkpoint is named for more than it holds.
+    /// S6: a checkpoint is named after a later position than it contains.
     case misnamesCheckpoint
-    /// S13: the log is cut when a checkpoint is begun.
+    /// S13: the log is compacted when a checkpoint starts.
     case cutsBeforeCheckpoint
-    /// S13: the log is cut to the newest checkpoint, although the older one is kept for want of trust in it.
+    /// S13: the log is compacted to the newest checkpoint, making the fallback useless.
     case cutsToNewestCheckpoint
-    /// S15: a snapshot of the leader is in use before it is durable.
+    /// S15: the leader's snapshot is installed before it is durable.
     case installsBeforeDurable
-    /// S16: a follower whose log contradicts a snapshot, but is long enough, keeps it.
+    /// S16: a follower keeps a log that is long enough but conflicts with a snapshot.
     case keepsContradictedLog
-    /// S17: a snapshot that is older than what is committed lowers the commit index.
+    /// S17: a snapshot older than the commit index lowers it.
     case installLowersCommit
-    /// S19: a checkpoint gets its name, and its folder is not synced.
+    /// S19: a checkpoint is renamed without syncing its directory.
     case renamesCheckpointUnsynced
 
     // MARK: Reads
 
-    /// R1: a leader answers reads without asking anybody.
+    /// R1: a leader serves reads without confirming its leadership.
     case readsWithoutRound
-    /// R2: a read waits for a question that was asked before it began.
+    /// R2: a read joins a read index request that was sent before the read began.
     case joinsOldQuestion
-    /// R3: a follower's question is answered without a round, though asker and leader are no quorum.
+    /// R3: a follower gets a read index without a round, though it and the leader are no quorum.
     case answersQuestionAlone
-    /// R4: answers to the round before count for the present one.
+    /// R4: responses to the previous round count for the current one.
     case oldRoundCounts
-    /// R5: a new leader answers reads before it has committed an entry of its term.
+    /// R5: a new leader serves reads before it has committed an entry of its term.
     case readsBeforeNoop
-    /// R6: a read is answered before as much as it needs is applied.
+    /// R6: a read is served before its read index is applied.
     case readsBeforeApplied
-    /// R7: one follower's answer confirms a round.
+    /// R7: one follower's response confirms a round.
     case oneAnswerConfirmsRound
 
     // MARK: Applying
 
-    /// A1: a checkpoint says that it holds one entry more than it does.
+    /// A1: a checkpoint's applied index is one too high.
     case appliedIndexAhead
-    /// A2: after a restart the revision is that of the last change which compaction has left.
+    /// A2: after a restart the revision reverts to the last change left by compaction.
     case revisionGoesBack
-    /// A3: a batch ends at the first write that is refused, and the ones before it stay.
+    /// A3: a batch stops at the first rejected write and keeps the earlier ones.
     case stopsBatchHalfway
-    /// A4: a command's time is that of the node which applies it.
+    /// A4: a command uses the clock of the node that applies it.
     case appliesByOwnClock
-    /// A7: entries are applied, and answered, before they are committed.
+    /// A7: entries are applied and acknowledged before they are committed.
     case appliesUncommitted
-    /// A7: entries are applied, and answered, when this node's disk has them.
+    /// A7: entries are applied and acknowledged once they are durable on this node.
     case appliesDurable
-    /// A9: the writes of a batch are carried out in the order of a set.
+    /// A9: the writes of a batch are applied in hash order.
     case appliesInHashOrder
 
     // MARK: Transactions
 
-    /// A3: a transaction does what it says to do then, although a condition failed.
+    /// A3: a transaction runs its `then` branch although a condition failed.
     case ignoresFailedConditions
-    /// A3: only the first condition of a transaction is looked at.
+    /// A3: only the first condition of a transaction is checked.
     case looksAtFirstCondition
-    /// A3: of a transaction's writes the last is lost, and told as if it were done.
+    /// A3: a transaction's last write is lost but reported as applied.
     case losesLastStep
-    /// A3: when a step of a transaction can't be done, the ones before it stay.
+    /// A3: when a step of a transaction fails, the earlier steps are not rolled back.
     case refusesHalfway
-    /// A3: each write of a transaction makes a revision of its own.
+    /// A3: each write of a transaction gets its own revision.
     case splitsTransaction
-    /// A3: what a transaction says to do else is done, too.
+    /// A3: a transaction also runs its `else` branch.
     case carriesOutBothBranches
-    /// A3: conditions of a nested transaction see what the steps before it have written.
+    /// A3: conditions of a nested transaction see the writes of earlier steps.
     case nestedConditionsSeeWrites
-    /// A3: reads of a transaction see the state before it, not what its own steps have written.
+    /// A3: reads in a transaction don't see its own writes.
     case readsMissOwnWrites
-    /// A3: a value that is not there counts as another one, so that "not equal" holds.
+    /// A3: a missing value satisfies a "not equal" condition.
     case absentValueDiffers
 
     // MARK: Disks
 
-    /// D1: what was written counts as durable without a sync.
+    /// D1: writes count as durable without a sync.
     case doesNotSync
-    /// D1: what fits a sector, as a term and a vote do, counts as durable without a sync.
+    /// D1: single-sector writes, such as a term and vote, count as durable without a sync.
     case doesNotSyncHardState
     /// D2: a node does not start when its last write was torn.
     case refusesTornTail
-    /// D2: a record whose payload was torn counts.
+    /// D2: a record with a torn payload is accepted.
     case acceptsTornRecord
-    /// D3: damage in the middle of the log passes for a torn end.
+    /// D3: corruption in the middle of the log is treated as a torn tail.
     case takesDamageForTornTail
-    /// D4: a segment says of the one before that it ends where its last write began.
+    /// D4: a segment header records the start of the previous segment's last write as its end.
     case wrongEndOfSegment
-    /// D5: a sync that failed counts as done.
+    /// D5: a failed sync counts as successful.
     case believesFailedSync
-    /// D6: a new segment gets its name, and the folder is not synced.
+    /// D6: a new segment is renamed without syncing the directory.
     case doesNotSyncFolder
-    /// D8: a segment that is used again shows what it held before.
+    /// D8: a recycled segment exposes its old records.
     case resurrectsOldRecords
-    /// D9: an error of the disk is ignored.
+    /// D9: a disk error is ignored.
     case ignoresDiskErrors
-    /// D12: a disk that was full counts as full for ever.
+    /// D12: a disk that was full counts as full forever.
     case staysShortOfSpace
-    /// D16: segments are given up without regard to the order in which that becomes durable.
+    /// D16: segments are recycled without making their removal durable in order.
     case recyclesUnsynced
-    /// D17: the vote and the term are left behind in the segments that a new one, or a snapshot, replaces.
+    /// D17: the term and vote are not carried over to a new segment or after a snapshot.
     case leavesHardStateBehind
-    /// D18: the checksums of checkpoints are not compared.
+    /// D18: checkpoint checksums are not verified.
     case checkpointUnchecked
-    /// D18: the checksums of messages are not compared.
+    /// D18: message checksums are not verified.
     case messagesUnchecked
 
     // MARK: Forgetting
 
-    /// F1: a node whose disk is empty has its vote at once.
+    /// F1: a node with an empty disk votes immediately.
     case emptyDiskVotes
-    /// F1: a node that was put back from an older copy heeds nobody who remembers more of it.
+    /// F1: a node restored from an older copy ignores peers that know of its later state.
     case olderCopyVotes
-    /// F2: a node that rejoins has its vote back before the entry that it asked for is committed.
+    /// F2: a rejoining node votes before its proof entry is committed.
     case rejoinsWithoutProof
-    /// F2: a node that rejoins has its vote back before all is on its disk.
+    /// F2: a rejoining node votes before its log is durable.
     case rejoinsBeforeDurable
-    /// F3: a node without a vote acknowledges what is not committed.
+    /// F3: an abstaining node acknowledges uncommitted entries.
     case acknowledgesWithoutVote
 
     // MARK: Machines in trouble
 
-    /// T1: a leader whose disk is full goes on leading.
+    /// T1: a leader with a full disk keeps leading.
     case fullDiskLeads
-    /// T1: a leader whose line can't carry what is written goes on leading.
+    /// T1: a leader with a saturated link keeps leading.
     case thinLineLeads
-    /// T2: a node without memory takes the writes of its own clients.
+    /// T2: a node that is out of memory accepts its own clients' writes.
     case writesWithoutMemory
-    /// T2: a leader without memory takes the writes that others pass on.
+    /// T2: a leader that is out of memory accepts forwarded writes.
     case takesForwardsWithoutMemory
-    /// T2: a node without room refuses deletions, too.
+    /// T2: a node that is out of space also rejects deletions.
     case refusesDeletionsWithoutRoom
-    /// T3: the log's time stays where a wrong clock has put it.
+    /// T3: the log's time stays ahead after a wrong clock is corrected.
     case timeStaysAhead
     /// T4: a command is proposed that a member of the first release can't read.
     case ignoresAgreedLevel
-    /// T5: a node starts with the folder of another one.
+    /// T5: a node starts with another node's data directory.
     case takesForeignFolder
-    /// T6: a write goes into history before the deletions that were left for later.
+    /// T6: a write enters the history before earlier, deferred deletions.
     case writeOvertakesBacklog
 
     // MARK: Clients
 
-    /// C1: a forward that got no answer counts as not arrived, and is sent again.
+    /// C1: a forward without a response counts as undelivered and is resent.
     case takesSilenceForLoss
-    /// C1: writes that were sent in a term are sent again when its first entry is applied.
+    /// C1: writes sent in a term are resent when that term's first entry is applied.
     case resendsWithoutFence
     /// C1: a leader proposes writes that were meant for the leader of another term.
     case takesForwardOfOtherTerm
-    /// C2: a batch of messages that comes twice is taken twice.
+    /// C2: a duplicate batch of messages is processed twice.
     case takesBatchTwice
-    /// C2: writes that a snapshot may hold are sent again.
+    /// C2: writes that a snapshot may include are resent.
     case resendsAfterInstall
-    /// C5: a client whose write is given up is never told.
+    /// C5: a client whose write times out gets no response.
     case leavesClientsWaiting
-    /// C7: a write whose fate is unknown is said not to have been carried out.
+    /// C7: a write with an unknown outcome is reported as not applied.
     case callsUnknownDefinite
-    /// C3: a request that comes again under its idempotency key is carried out again.
+    /// C3: a request retried with the same idempotency key is applied again.
     case carriesOutRepeats
-    /// C3: another request under the same key is told what came of the first one.
+    /// C3: a different request with the same key gets the first one's outcome.
     case ignoresFingerprint
-    /// C3: who repeats a request that waits gets a place of his own.
+    /// C3: a retry of a waiting request gets its own position in the queue.
     case repeatWaitsAgain
-    /// C3: how a request ended that had to wait is not kept under its key.
+    /// C3: the outcome of a request that waited is not stored under its key.
     case endOfWaitForgotten
-    /// S14: where a checkpoint is read it is forgotten that requests with keys wait in it.
+    /// S14: loading a checkpoint loses the idempotency keys of waiting requests.
     case restoreForgetsWaitingKeys
-    /// C7: who cancels a request is told that it never will be carried out, and it is when it comes.
+    /// C7: a request that was confirmed as cancelled is applied when it arrives.
     case cancelDoesNotStick
 
     // MARK: Leases and locks
 
-    /// LK1: a renewal leaves the old timer running, which ends the lease.
+    /// LK1: a renewal leaves the old timer running, which expires the lease.
     case renewalKeepsTimer
-    /// LK1: a node that starts, or gets a snapshot, takes every timer for one that has run out.
+    /// LK1: after a restart or a snapshot, every timer counts as expired.
     case restartEndsTimers
-    /// LK1: timers run by the wall clock, which somebody may set.
+    /// LK1: timers use the wall clock, which can be set.
     case timersByWallClock
-    /// LK2: the renewal of a lease that has ended succeeds.
+    /// LK2: renewing an expired lease succeeds.
     case renewalRevives
-    /// LK3: the keys of a lease stay when it expires.
+    /// LK3: the keys of a lease remain after it expires.
     case expiryLeavesKeys
-    /// LK4: somebody whose lease has ended goes on waiting, and is let in under it.
+    /// LK4: a waiter whose lease has expired keeps waiting and acquires the lock.
     case grantsUnderDeadLease
-    /// LK5: a fencing token is no new number but the last one that was given.
+    /// LK5: a fencing token repeats the last one issued.
     case tokenRepeats
-    /// LK5: a writer is let in beside readers.
+    /// LK5: a writer acquires a lock that readers hold.
     case writerJoinsReaders
-    /// LK5: fences are looked at when a write comes to a node, and not when it is applied.
+    /// LK5: fences are checked when a write arrives, not when it is applied.
     case checksFencesWhenAsked
-    /// LK5: of several fences only the first is looked at.
+    /// LK5: only the first of several fences is checked.
     case looksAtFirstFence
-    /// LK5: a fence is stale only if somebody else holds the thing by now.
+    /// LK5: a fence is stale only if the lock has another holder.
     case freeThingPassesFence
-    /// LK5: tokens are compared the wrong way round: an older one than the holder's passes.
+    /// LK5: the token comparison is reversed, so a token older than the holder's passes.
     case olderTokenPassesFence
-    /// LK5: a repeated request is refused by its fence before its first outcome is looked for.
+    /// LK5: a retry is rejected by its fence before its stored outcome is looked up.
     case fencesBeforeOutcomes
     /// LK7: a timer whose firing was lost is not fired again.
     case firesOnlyOnce
-    /// LK11: a node that gets a snapshot does not measure the timers in it.
+    /// LK11: a node that installs a snapshot does not start its timers.
     case installForgetsTimers
-    /// LK12: a reader is let in before a writer that waits.
+    /// LK12: a reader overtakes a waiting writer.
     case readerOvertakes
-    /// LK12: a request that is given up keeps what it holds.
+    /// LK12: an abandoned request keeps its lock.
     case abandonKeepsHold
-    /// LK12: who has waited for too long is told so, and stays in line.
+    /// LK12: a waiter gets a timeout response but stays in the queue.
     case timedOutStaysInLine
-    /// LK12: nobody looks who is next when something is given back.
+    /// LK12: a released lock is not granted to the next waiter.
     case releaseForgetsQueue
     /// LK12: a party that arrives at a barrier twice counts as two.
     case partyCountsTwice
-    /// LK12: a barrier opens while parties are still missing whose leases have ended.
+    /// LK12: a barrier counts parties whose leases have expired.
     case deadPartyCounts
-    /// LK12: who waits at a barrier is not told when it breaks.
+    /// LK12: waiters are not notified when a barrier breaks.
     case breakTellsNobody
-    /// S14: waiters are lost where a checkpoint is read.
+    /// S14: loading a checkpoint loses waiters.
     case restoreForgetsWaiters
-    /// S14: cancelled requests are forgotten where a checkpoint is read.
+    /// S14: loading a checkpoint loses cancelled requests.
     case restoreForgetsCancelled
 
     // MARK: Queues
 
-    /// Q1: a message is hidden for half of the time for which its receiver has it.
+    /// Q1: a message is hidden for only half of its visibility timeout.
     case halvesVisibility
-    /// Q1: a message that is handed out stays among those that are ready.
+    /// Q1: a delivered message stays ready.
     case handsOutTwice
-    /// Q2: an acknowledgement is answered, and the message stays.
+    /// Q2: an acknowledgement succeeds but the message remains.
     case acknowledgesNothing
-    /// Q2: a message can be acknowledged by who had it before.
+    /// Q2: a previous receiver can acknowledge a message.
     case oldReceiptCounts
-    /// Q3: a message that has used up its attempts is lost, although there is a queue for it.
+    /// Q3: a message that has used up its attempts is lost despite a dead-letter queue.
     case buriesNowhere
 
     // MARK: Tasks and logged messages
 
-    /// Q1: a task whose claim's time is over is handed out again, though it was completed in time.
+    /// Q1: a task completed in time is reassigned when its claim expires.
     case completedTaskReturns
-    /// Q1: the time of a claim goes on when its task was given back, and ends the next claim of it.
+    /// Q1: a released claim's timer keeps running and expires the next claim.
     case oldClaimEndsNew
-    /// Q1: a worker is told that it has more time, and has not.
+    /// Q1: a worker's heartbeat succeeds without extending its claim.
     case heartbeatKeepsTimer
-    /// Q2: a worker whose claim has ended can finish the task of who has it now.
+    /// Q2: a worker whose claim has expired can finish a task claimed by another.
     case oldClaimCounts
-    /// Q3: the tasks of a worker whose lease has ended go to nobody else before their own time is over.
+    /// Q3: a worker's tasks are not released when its lease expires.
     case deadWorkerKeepsTasks
-    /// Q1: of several tasks that one comes after the first to be completed lets it begin.
+    /// Q1: a task starts when the first of its dependencies completes.
     case startsAfterFirst
-    /// Q3: who takes a message takes all that came before it.
+    /// Q3: taking a message also takes all earlier ones.
     case takesAllBefore
-    /// Q3: when the time of a message is over, others go whose time is over by the wall clock.
+    /// Q3: when a message expires, others are expired by the wall clock.
     case endsMessagesByWallClock
 
     // MARK: Digests
@@ -374,39 +373,39 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
 
     // MARK: Groups, jobs and schedules
 
-    /// Q1: a partition is its next owner's as soon as that is decided, though the old one still works on it.
+    /// Q1: a partition is reassigned while its old owner still works on it.
     case movesWithoutWaiting
-    /// Q1: a member that gave up in time what it was to give up is put out all the same.
+    /// Q1: a member that released its revoked partitions in time is still evicted.
     case revocationGoesOn
-    /// Q2: a member can acknowledge a generation after which it was told to give up more.
+    /// Q2: a member can acknowledge a generation that a later revocation superseded.
     case oldGenerationCounts
-    /// Q1: a part of a job that came back is handed out, and stays among those that are open.
+    /// Q1: a requeued part of a job is assigned but stays open.
     case partStaysOpen
-    /// Q2: a later result of a part takes the place of the first.
+    /// Q2: a later result of a part replaces the first.
     case lateResultReplaces
-    /// Q1: a schedule makes up for every time that was missed while a clock was set forward.
+    /// Q1: a schedule runs for every time skipped when a clock is set forward.
     case scheduleCatchesUp
 
     // MARK: Watches
 
     /// W2: the change at which a stream falls behind is lost.
     case watchLosesWhenSlow
-    /// W4: the first part of a revision of many changes is told like all of it.
+    /// W4: the first part of a large revision is reported as the whole revision.
     case watchSplitsRevision
-    /// W6: a stream that is taken up again begins one revision too early.
+    /// W6: a resumed stream starts one revision too early.
     case watchResumesEarly
 }
 
 #if PARLEY_PLANTED
     extension PlantedBug {
-        /// The bug that this process has. Unsafe only in name: it is set once, before anything else runs.
+        /// The bug enabled in this process. Safe, because it is set once, before anything else runs.
         public nonisolated(unsafe) static var planted: PlantedBug?
     }
 
-    /// Whether this process has that bug.
+    /// Whether `bug` is enabled in this process.
     public func isPlanted(_ bug: PlantedBug) -> Bool { unsafe PlantedBug.planted == bug }
 #else
-    /// False: a product has no planted bugs.
+    /// Always false: a production build has no planted bugs.
     @inlinable @inline(__always)
     public func isPlanted(_ bug: PlantedBug) -> Bool { false }
 #endif

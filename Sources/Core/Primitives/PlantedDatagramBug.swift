@@ -1,53 +1,54 @@
-// Bugs in what nodes tell each other by datagrams, which a test build brings back on demand: the tests of
-// links, gossip and clocks must fail with each of them. `Tests/EndToEnd/planted-datagrams.sh` tries that.
+// Bugs in the datagram protocols that a test build can enable on demand.
+// `Tests/EndToEnd/planted-datagrams.sh` checks that the tests of links, gossip and clocks fail with each of
+// them.
 #if PARLEY_PLANTED
     internal import Glibc
 #endif
 
-/// A bug that a test build can bring back in links, broadcast, membership, events or clocks.
+/// A bug that a test build can enable in links, broadcast, membership, events or clocks.
 public enum PlantedDatagramBug: String, CaseIterable, Sendable {
-    /// A perfect message that comes once more is delivered once more.
+    /// A duplicate message on a perfect link is delivered again.
     case linkDeliversTwice
-    /// A FIFO message is delivered when it comes, whatever is missing before it.
+    /// A FIFO message is delivered on arrival, even if earlier ones are missing.
     case fifoDoesNotWait
-    /// What is lost is not sent again.
+    /// Lost messages are not retransmitted.
     case linkNeverRepeats
-    /// The first acknowledgement that comes is taken for one of all that is under way.
+    /// The first acknowledgement counts for all messages in flight.
     case linkBelievesTooMuch
-    /// When the peer restarts, what was under way stays as if nothing had happened.
+    /// The sequence numbers and messages in flight are kept when the peer restarts.
     case restartKeepsNumbers
-    /// Payloads of an earlier process of the peer's are taken.
+    /// Payloads from an earlier incarnation of the peer are accepted.
     case linkHeedsTheDead
     /// A reliable message is not relayed.
     case nobodyRelays
     /// A uniform message is delivered before a majority has it.
     case uniformDoesNotWait
-    /// A causal message is delivered whatever its sender had delivered before.
+    /// A causal message is delivered before its dependencies.
     case causalDoesNotWait
     /// The later state of a member wins, whatever its incarnation.
     case rumoursForgetIncarnations
-    /// A node that is said to be suspect does not object.
+    /// A suspected node does not refute the suspicion.
     case nobodyObjects
-    /// Nobody else is asked when a probe fails.
+    /// No indirect probes are sent when a probe fails.
     case noHelpers
     /// An event that was seen is delivered again.
     case eventsComeTwice
-    /// A comparison finds nothing that is lacking.
+    /// Anti-entropy finds no missing events.
     case comparisonsRepairNothing
-    /// Any one clock passes for what most of them agree on.
+    /// A single clock counts as a majority.
     case oneClockIsAMajority
 }
 
 #if PARLEY_PLANTED
-    /// The bug that this process has: the environment names it in `PARLEY_PLANT`.
+    /// The name of the bug enabled in this process, from `PARLEY_PLANT`.
     let plantedName: String? = unsafe getenv("PARLEY_PLANT").map { unsafe String(cString: $0) }
 
     private let planted: PlantedDatagramBug? = plantedName.flatMap(PlantedDatagramBug.init)
 
-    /// Whether this process has that bug.
+    /// Whether `bug` is enabled in this process.
     public func isPlanted(_ bug: PlantedDatagramBug) -> Bool { planted == bug }
 #else
-    /// False: a product has no planted bugs.
+    /// Always false: a production build has no planted bugs.
     @inlinable @inline(__always)
     public func isPlanted(_ bug: PlantedDatagramBug) -> Bool { false }
 #endif

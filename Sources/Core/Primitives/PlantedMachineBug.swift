@@ -1,91 +1,91 @@
-// Bugs in how a process deals with its machine: names, sockets, descriptors, memory and clocks. A test build
-// brings them back on demand, and `Tests/EndToEnd/planted-machines.sh` says which test must fail with each.
+// Bugs in a process's use of DNS, sockets, descriptors, memory and clocks. A test build can enable them on
+// demand, and `Tests/EndToEnd/planted-machines.sh` lists the test that must fail with each.
 
-/// A bug that a test build can bring back in real processes.
+/// A bug that a test build can enable in real processes.
 public enum PlantedMachineBug: String, Sendable {
     // MARK: Lost disks
 
-    /// A cluster is founded as soon as one other member has said that it is empty.
+    /// A cluster is bootstrapped as soon as one other member reports that it is empty.
     case foundsWithoutAll
-    /// A log whose segment was cut short passes for whole.
+    /// A log with a truncated segment is treated as complete.
     case cutLogVotes
-    /// A node that is empty or behind is shown as well.
+    /// A node that is empty or lagging is reported as healthy.
     case behindPassesForWell
 
-    // MARK: Names and lines
+    // MARK: DNS and links
 
-    /// libcurl looks the peers' names up.
+    /// libcurl resolves the peers' host names.
     case transportLooksUp
-    /// A peer stays at the address at which it was found first.
+    /// A peer's first resolved address is never updated.
     case keepsFirstAddress
-    /// A connection stays open after the answer 421.
+    /// A connection stays open after a 421 response.
     case keepsMisdirected
-    /// What a peer advertises is told to nobody.
+    /// A peer's advertised address is not propagated.
     case ignoresAdvertised
-    /// A batch that takes long is given up, though it moves.
+    /// A slow batch is aborted although it is making progress.
     case endsMovingBatch
-    /// Batches are as large on a thin line as on any.
+    /// The batch size does not adapt to a low-bandwidth link.
     case batchesIgnoreLine
-    /// A hand-over counts however late it comes.
+    /// A leadership transfer message is accepted however late it arrives.
     case heedsLateHandOver
 
-    // MARK: Clients that vanish
+    // MARK: Vanished clients
 
-    /// What a silent client holds is renewed.
+    /// The leases of an unresponsive client are renewed.
     case renewsForVanished
-    /// A silent client is given what it waited for.
+    /// An unresponsive client is granted what it was waiting for.
     case grantsToVanished
 
-    // MARK: One machine's trouble
+    // MARK: Resource exhaustion
 
-    /// Clients can take all places for connections.
+    /// Clients can use up all connection slots.
     case peersHaveNoPlaces
-    /// The limit of descriptors is taken for raised, and is not.
+    /// The descriptor limit is assumed to be raised, but is not.
     case keepsFewDescriptors
-    /// Who writes a log line waits until it is read.
+    /// Writing a log line blocks until it is read.
     case logLinesBlock
-    /// Long lists are made on the node's thread.
+    /// Long listings are built on the node's thread.
     case listsInOneTurn
-    /// Very many changes go into history in one turn.
+    /// Very many changes enter the history in one loop iteration.
     case historyInOneTurn
 
     // MARK: Memory
 
-    /// The container's limit is not looked at.
+    /// The container's memory limit is ignored.
     case ignoresContainer
-    /// What was freed is not given back to the kernel.
+    /// Freed memory is not returned to the kernel.
     case keepsFreedMemory
-    /// The leader's snapshot is loaded beside the state, whatever the budget.
+    /// The leader's snapshot is loaded alongside the state, regardless of the memory budget.
     case snapshotIgnoresBudget
-    /// Its parts are fetched as fast as they come, however slow the disk is.
+    /// A snapshot is fetched without backpressure from the disk.
     case fetchOutrunsDisk
 
     // MARK: Clocks
 
     /// The log's time follows a clock that no majority has confirmed.
     case followsUnconfirmedClock
-    /// What is due at a time of day is late by the length of an outage.
+    /// Timers for a wall-clock time are delayed by the length of an outage.
     case outageDelaysDates
-    /// The time in which the machine is suspended does not count.
+    /// Time during which the machine is suspended is not counted.
     case sleepDoesNotCount
-    /// The copy on disk passes for fresh after a start.
+    /// The state on disk is treated as fresh after a start.
     case oldCopyIsFresh
 
     // MARK: Stopping
 
-    /// A node that stops lets clients connect until its process ends.
+    /// A stopping node accepts connections until its process exits.
     case stopResetsClients
-    /// A client repeats a put without an idempotency key.
+    /// A client retries a put without an idempotency key.
     case repeatsPutUnkeyed
 }
 
 #if PARLEY_PLANTED
     private let planted: PlantedMachineBug? = plantedName.flatMap(PlantedMachineBug.init)
 
-    /// Whether this process has that bug.
+    /// Whether `bug` is enabled in this process.
     public func isPlanted(_ bug: PlantedMachineBug) -> Bool { planted == bug }
 #else
-    /// False: a product has no planted bugs.
+    /// Always false: a production build has no planted bugs.
     @inlinable @inline(__always)
     public func isPlanted(_ bug: PlantedMachineBug) -> Bool { false }
 #endif

@@ -1,4 +1,4 @@
-// Durations and sizes as people type them. The command line and the HTTP API share these parsers.
+// Parsers for human-readable durations and sizes, shared by the command line and the HTTP API.
 
 extension Instant.Span {
     /// Parses `250ms`, `1.5s`, `30d` or `1h30m`; a bare number is seconds. The units are `w`, `d`, `h`, `m`,

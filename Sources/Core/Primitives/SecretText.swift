@@ -1,4 +1,4 @@
-// Secrets as editors and shells save them.
+// Reads secrets from files, tolerating the encodings that editors and shells produce.
 
 /// Returns the text of a file with a token, keys or credentials. It may be UTF-8 or UTF-16; byte order marks
 /// and surrounding white space are removed.

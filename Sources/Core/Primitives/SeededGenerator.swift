@@ -1,12 +1,12 @@
-/// A small, fast pseudo-random generator (SplitMix64, Steele, Lea and Flood 2014) whose sequence depends on
-/// nothing but the seed.
+/// A small, fast pseudo-random generator (SplitMix64, Steele, Lea and Flood 2014) whose sequence depends only
+/// on the seed.
 ///
-/// The mapping from bits to ranges is our own: the standard library's may change between toolchains, and a
-/// seed must reproduce a run for ever.
+/// It has its own mapping from bits to ranges, because the standard library's may change between toolchains
+/// and a seed must always reproduce its run.
 public struct SeededGenerator: Sendable, Equatable {
     private var state: UInt64
 
-    /// Starts the sequence that belongs to `seed`.
+    /// Creates a generator from `seed`.
     public init(seed: UInt64) { state = seed }
 
     /// The next 64 bits.
@@ -18,19 +18,19 @@ public struct SeededGenerator: Sendable, Equatable {
         return z ^ z >> 31
     }
 
-    /// A number from 0 up to but not including `bound` (Lemire's multiplication; bias below 2^-32 for bounds
-    /// below 2^32). `bound` must not be zero.
+    /// Returns a number in `0..<bound` (Lemire's multiplication; bias below 2^-32 for bounds below 2^32).
+    /// `bound` must not be zero.
     public mutating func next(below bound: UInt64) -> UInt64 {
         precondition(bound > 0)
         return next().multipliedFullWidth(by: bound).high
     }
 
-    /// A span from `range.lowerBound` up to but not including `range.upperBound`.
+    /// Returns a random duration in `range`.
     public mutating func next(in range: Range<Instant.Span>) -> Instant.Span {
         let width = UInt64(range.upperBound.nanoseconds - range.lowerBound.nanoseconds)
         return Instant.Span(nanoseconds: range.lowerBound.nanoseconds + Int64(next(below: width)))
     }
 
-    /// A generator of its own for one concern, so that a draw for another concern does not change it.
+    /// Returns an independent generator, so that draws for one purpose don't affect another.
     public mutating func split() -> SeededGenerator { SeededGenerator(seed: next()) }
 }

@@ -1,44 +1,44 @@
-// Algorithms told as local states, guarded steps and messages: made of the enums over which the code that
-// runs them switches, so that what is told can't fall behind what is done.
+// Describes algorithms as states, guarded transitions and messages. The descriptions are derived from the
+// enums that the implementations switch over, so they can't become outdated.
 
 /// The local states of an algorithm: all cases of an enum.
 public protocol SpecifiedState: CaseIterable, Hashable, Sendable {
-    /// What it is called in answers.
+    /// The name used in API responses.
     var name: String { get }
-    /// What it means to be in it.
+    /// A description of the state.
     var meaning: String { get }
-    /// The state in which it begins.
+    /// The initial state.
     static var initial: Self { get }
 }
 
-/// What changes a local state: all cases of an enum.
+/// The causes of state transitions: all cases of an enum.
 public protocol SpecifiedCause: CaseIterable, Hashable, Sendable {
-    /// What is changed.
+    /// The type of the states.
     associatedtype State: SpecifiedState
-    /// What it is called in answers.
+    /// The name used in API responses.
     var name: String { get }
-    /// What has to be so.
+    /// The condition that triggers the transition.
     var condition: String { get }
-    /// From which states to which others it leads.
+    /// The transitions that this cause can trigger.
     var steps: [SpecifiedStep<State>] { get }
 }
 
-/// What the participants say to each other: all cases of an enum.
+/// The messages that the participants exchange: all cases of an enum.
 public protocol SpecifiedMessage: CaseIterable, Hashable, Sendable {
-    /// What it is called in answers.
+    /// The name used in API responses.
     var name: String { get }
-    /// What it says.
+    /// A description of the message.
     var meaning: String { get }
 }
 
-/// The way from one local state to another, or back to the same with something else changed.
+/// A transition between two local states, which may be the same.
 public struct SpecifiedStep<State: SpecifiedState>: Hashable, Sendable {
     /// The state before.
     public let from: State
     /// The state after.
     public let to: State
 
-    /// Makes the step.
+    /// Creates a transition.
     public init(_ from: State, _ to: State) {
         self.from = from
         self.to = to
@@ -46,94 +46,94 @@ public struct SpecifiedStep<State: SpecifiedState>: Hashable, Sendable {
 }
 
 extension SpecifiedCause {
-    /// Whether it is said to lead from one state to another.
+    /// Whether this cause is specified to trigger the transition.
     public func leads(from: State, to: State) -> Bool { steps.contains(SpecifiedStep(from, to)) }
 
-    /// From each of these states to one.
+    /// Returns the transitions from each of `states` to `end`.
     public static func steps(from states: some Sequence<State>, to end: State) -> [SpecifiedStep<State>] {
         states.map { SpecifiedStep($0, end) }
     }
 }
 
 extension SpecifiedState where Self: RawRepresentable, RawValue == String {
-    /// What it is called in answers.
+    /// The name used in API responses.
     public var name: String { rawValue }
 }
 
 extension SpecifiedCause where Self: RawRepresentable, RawValue == String {
-    /// What it is called in answers.
+    /// The name used in API responses.
     public var name: String { rawValue }
 }
 
 extension SpecifiedMessage where Self: RawRepresentable, RawValue == String {
-    /// What it is called in answers.
+    /// The name used in API responses.
     public var name: String { rawValue }
 }
 
-/// The messages of an algorithm whose participants share a state, and say nothing to each other.
+/// The empty message type, for algorithms whose participants share state instead of exchanging messages.
 public enum NoMessage: SpecifiedMessage {
-    /// What it is called in answers.
+    /// The name used in API responses.
     public var name: String { switch self {} }
-    /// What it says.
+    /// A description of the message.
     public var meaning: String { switch self {} }
 }
 
-/// An algorithm in words, as `GET /spec` shows it.
+/// The description of an algorithm that `GET /spec` returns.
 public struct AlgorithmSpecification: Sendable, Equatable {
-    /// To what end.
+    /// The category of an algorithm.
     public enum Purpose: String, Sendable {
-        /// Many agree on one value.
+        /// Nodes agree on one value.
         case consensus
-        /// One supervises the work of many.
+        /// One participant supervises the work of many.
         case coordination
-        /// Many rely on each other to finish.
+        /// Participants depend on each other to finish.
         case cooperation
-        /// News reaches everybody.
+        /// Information reaches every participant.
         case dissemination
-        /// Messages and time: what the others stand on.
+        /// Messaging and time, on which the other algorithms build.
         case foundation
     }
 
     /// A local state.
     public struct StateText: Sendable, Equatable {
-        /// What it is called, and what it means.
+        /// The state's name and description.
         public let name, meaning: String
-        /// Whether it begins in it.
+        /// Whether this is the initial state.
         public let isInitial: Bool
     }
 
-    /// A step with its guard.
+    /// A transition with its guard.
     public struct StepText: Sendable, Equatable {
-        /// From where to where, and the name of the cause.
+        /// The names of the source state, target state and cause.
         public let from, to, cause: String
-        /// What has to be so.
+        /// The condition that triggers the transition.
         public let condition: String
     }
 
     /// A message.
     public struct MessageText: Sendable, Equatable {
-        /// What it is called, and what it says.
+        /// The message's name and description.
         public let name, meaning: String
     }
 
-    /// What it is called in requests.
+    /// The name used in API requests.
     public let name: String
-    /// What it is.
+    /// A human-readable title.
     public let title: String
-    /// To what end.
+    /// The algorithm's category.
     public let purpose: Purpose
-    /// Whose state it is that changes.
+    /// The entity whose state changes.
     public let subject: String
-    /// Where it is described.
+    /// The publication that describes the algorithm.
     public let source: String
     /// All local states.
     public let states: [StateText]
-    /// All steps.
+    /// All transitions.
     public let transitions: [StepText]
     /// All messages.
     public let messages: [MessageText]
 
-    /// Writes down what an algorithm's own types say.
+    /// Builds a specification from an algorithm's enums.
     public init<Cause: SpecifiedCause, Message: SpecifiedMessage>(
         _ name: String, title: String, purpose: Purpose, subject: String, source: String,
         causes: Cause.Type, messages kinds: Message.Type

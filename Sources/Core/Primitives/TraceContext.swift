@@ -1,22 +1,23 @@
-/// The trace that a request belongs to, as its caller told it: the W3C Recommendation "Trace Context".
+/// A request's trace context, as defined by the W3C Recommendation "Trace Context".
 ///
-/// A class, so that whoever belongs to no trace carries an empty pointer and nothing else.
+/// A class, so that an untraced request only carries a null pointer.
 public final class TraceContext: Sendable {
     /// The upper half of the trace's identifier.
     public let traceHigh: UInt64
     /// The lower half of the trace's identifier.
     public let traceLow: UInt64
-    /// The span that what follows is a part of; never zero.
+    /// The ID of the parent span; never zero.
     public let span: UInt64
     /// Whether the caller may have recorded the trace.
     public let isSampled: Bool
-    /// What tracing systems tell each other beyond that (`tracestate`), as it came; empty if nothing.
+    /// The vendor-specific `tracestate`, as received; empty if there is none.
     public let state: String
 
-    /// The most bytes that ``state`` may have: the least that the Recommendation (3.3.1.5) wants passed on.
+    /// The maximum size of ``state`` in bytes, which is the minimum that the Recommendation (3.3.1.5) asks to
+    /// propagate.
     public static let stateLimit = 512
 
-    /// Makes a context of these parts; nil if an identifier is zero or the state is not one.
+    /// Creates a context. Returns nil if an ID is zero or the state is invalid.
     public init?(traceHigh: UInt64, traceLow: UInt64, span: UInt64, isSampled: Bool, state: String = "") {
         guard traceHigh | traceLow != 0, span != 0, Self.isState(state) else { return nil }
         self.traceHigh = traceHigh
@@ -26,8 +27,8 @@ public final class TraceContext: Sendable {
         self.state = state
     }
 
-    /// Reads a `traceparent`, as in `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`; nil if it is
-    /// none. Of later versions, what version 00 has is read and the rest is left (3.2.4).
+    /// Parses a `traceparent`, such as `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`, or returns
+    /// nil. For later versions, only the fields of version 00 are read (3.2.4).
     public convenience init?(traceparent text: ArraySlice<UInt8>, state: String = "") {
         let dash = UInt8(ascii: "-")
         func isDash(_ place: Int) -> Bool { text[text.startIndex + place] == dash }
@@ -52,18 +53,19 @@ public final class TraceContext: Sendable {
         self.init(traceHigh: high, traceLow: low, span: span, isSampled: flags & 1 == 1, state: state)
     }
 
-    /// Whether text may be a ``state``: it is not looked into, but has to be printable and not too long.
+    /// Whether `text` is a valid ``state``. It is not parsed, but must be printable and within the size
+    /// limit.
     public static func isState(_ text: String) -> Bool {
         text.utf8.count <= stateLimit && text.utf8.allSatisfy { (32...126).contains($0) || $0 == 9 }
     }
 
-    /// The same trace with a span of one's own; zero becomes 1.
+    /// Returns the same trace with a new span ID. Zero becomes 1.
     public func child(_ span: UInt64) -> TraceContext {
         guard
             let child = TraceContext(
                 traceHigh: traceHigh, traceLow: traceLow, span: max(1, span), isSampled: isSampled,
                 state: state)
-        else { preconditionFailure("a sound context has become unsound: \(self)") }
+        else { preconditionFailure("a valid trace context has become invalid: \(self)") }
         return child
     }
 
@@ -71,8 +73,8 @@ public final class TraceContext: Sendable {
     public var traceID: String { hexadecimal(traceHigh, digits: 16) + hexadecimal(traceLow, digits: 16) }
     /// The span's identifier: 16 hexadecimal digits.
     public var spanID: String { hexadecimal(span, digits: 16) }
-    /// The value of the header of that name, in version 00. Flags other than "sampled" are zero, as the
-    /// Recommendation (3.2.2.5) demands.
+    /// The value of the `traceparent` header, in version 00. Flags other than "sampled" are zero, as the
+    /// Recommendation (3.2.2.5) requires.
     public var traceparent: String { "00-\(traceID)-\(spanID)-\(isSampled ? "01" : "00")" }
 }
 

@@ -4,7 +4,7 @@ public import Primitives
 public struct DigestRound: Sendable, Comparable {
     /// The term of the leader that runs it.
     public var term: Term
-    /// Counts that leader's rounds.
+    /// The round's number within that term.
     public var number: UInt64
     /// The log index at which every replica hashes its state.
     public var index: LogIndex
@@ -23,9 +23,9 @@ public struct DigestRound: Sendable, Comparable {
     }
 }
 
-/// One replica's part in a round.
+/// One replica's report in a round.
 public struct DigestReport: Sendable, Equatable {
-    /// How far the replica is.
+    /// A replica's progress in a round.
     public enum Status: Sendable, Equatable {
         /// It has not responded.
         case unreachable
@@ -35,7 +35,7 @@ public struct DigestReport: Sendable, Equatable {
         case hashing
         /// It had passed the round's index when it learned of the round.
         case missed
-        /// It gave up the frozen state, because it needed the memory.
+        /// It dropped the frozen state, because it needed the memory.
         case aborted
         /// The digest of its state at the round's index.
         case digest(UInt64)
@@ -43,7 +43,7 @@ public struct DigestReport: Sendable, Equatable {
 
     /// The replica.
     public var node: NodeID
-    /// How far it is.
+    /// The replica's progress.
     public var status: Status
     /// Whether it is out of service already; its digest is then shown, but not counted.
     public var isOutOfService: Bool
@@ -63,7 +63,7 @@ public struct DigestReport: Sendable, Equatable {
 public struct DigestComparison: Sendable, Equatable {
     /// The round.
     public var round: DigestRound
-    /// One report for each member, in the order of their numbers.
+    /// One report per member, in ascending order of ID.
     public var reports: [DigestReport]
     /// The digest that a majority has; nil if there is none.
     public var majority: UInt64?

@@ -1,16 +1,15 @@
 import Consensus
 import Primitives
 
-/// The newest entries of the log, in memory: those not yet applied, and a bounded tail of those that are, for
-/// followers that lag a little. Older ones are read back from disk.
+/// The newest log entries, in memory: all unapplied ones, and a bounded tail of applied ones for slightly
+/// lagging followers. Older entries are read from disk.
 struct EntryCache: Sendable {
     private var entries: [Entry] = []
-    /// Where the first entry that is still kept stands in `entries`.
+    /// The position in `entries` of the first retained entry.
     private var head = 0
     /// Payload bytes held.
     private(set) var bytes = 0
 
-    /// How many entries are held.
     var count: Int { entries.count - head }
     /// The index of the first entry held, or nil.
     var firstIndex: LogIndex? { count > 0 ? entries[head].index : nil }
@@ -20,7 +19,7 @@ struct EntryCache: Sendable {
     /// Bytes that an entry costs beyond its payload.
     private static let overhead = 72
 
-    /// Adds entries that follow each other; what stands at or above the first one's index gives way.
+    /// Appends consecutive entries, replacing any from the first one's index on.
     mutating func append(_ added: [Entry]) {
         guard let first = added.first else { return }
         if isPlanted(.cacheKeepsReplaced), let lastIndex, lastIndex >= first.index { return }
@@ -43,10 +42,9 @@ struct EntryCache: Sendable {
         return entries[head + Int(index - first)]
     }
 
-    /// The entries of `range` from its beginning, as many as have payloads of `maxBytes` together but at
-    /// least one; nil unless the first one is held. Payloads alone count, as they do where the core cuts the
-    /// range: a range that it has cut is never cut shorter here, or it would take what follows for out of
-    /// order.
+    /// Returns a prefix of `range` whose payloads fit in `maxBytes`, but at least one entry; nil if the first
+    /// is not cached. Only payloads count, as in Raft's own sizing: a range that Raft has sized must not be
+    /// shortened here, or the next append would be out of order.
     func entries(in range: Range<LogIndex>, maxBytes: Int) -> [Entry]? {
         if range.isEmpty { return [] }
         guard let first = firstIndex, let last = lastIndex, range.lowerBound >= first,
@@ -64,8 +62,7 @@ struct EntryCache: Sendable {
         return Array(entries[start..<stop])
     }
 
-    /// Lets go of the oldest entries while more than `limit` bytes are held, but never of one above
-    /// `applied`.
+    /// Evicts the oldest entries while the cache exceeds `limit` bytes, but never one above `applied`.
     mutating func trim(to limit: Int, applied: LogIndex) {
         while bytes > limit, count > 0, entries[head].index <= applied {
             bytes -= entries[head].payload.count + Self.overhead
@@ -78,7 +75,6 @@ struct EntryCache: Sendable {
         }
     }
 
-    /// Lets go of everything.
     mutating func removeAll() {
         entries.removeAll()
         head = 0

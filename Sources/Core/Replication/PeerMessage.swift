@@ -2,15 +2,15 @@ public import Consensus
 public import Primitives
 import Store
 
-/// What one node tells another: consensus, client writes on their way to the leader, and notes for an inbox.
+/// A message between nodes: Raft traffic, forwarded client writes or inbox messages.
 public enum PeerMessage: Sendable, Equatable {
     /// A message of the consensus protocol.
     case consensus(Message)
-    /// Client writes that a follower passes on to the leader.
+    /// Client writes that a follower forwards to the leader.
     case forward(Forward)
-    /// The leader did not take forwarded writes: they are not in any log.
+    /// The leader rejected forwarded writes, so they are not in any log.
     case forwardRefused(ForwardRefusal)
-    /// A request to the leader to hand leadership to that node, or to the most advanced one.
+    /// Asks the leader to transfer leadership to that node, or to the most up-to-date one.
     case transfer(to: NodeID?)
     /// A message from one participant to another's inbox.
     case note(Note)
@@ -18,33 +18,33 @@ public enum PeerMessage: Sendable, Equatable {
     indirect case digest(DigestMessage)
 }
 
-/// Client writes on their way from the node that took them to the leader.
+/// Client writes forwarded to the leader by the node that received them.
 ///
-/// They name the term in which they may be proposed. Once an entry of a later term was applied, a write
-/// that was not applied before it never will be: so the sender knows for certain, and may send it again.
+/// They may be proposed only in `term`. Once an entry of a later term is applied, a write that has not been
+/// applied never will be, so the sender can safely resend it.
 public struct Forward: Sendable, Equatable {
-    /// The term of the leader they are meant for; the leader of any other term refuses them.
+    /// The term of the intended leader. The leader of any other term rejects the writes.
     public var term: Term
     /// Encoded commands, to be proposed in this order.
     public var commands: [[UInt8]]
     /// The traces of those commands that have one, in the order of the commands.
     public var traces: [Traced]
 
-    /// Which trace a command belongs to. It goes with the command to the leader, but not into the log.
+    /// The trace context of a command. It is sent to the leader but not written to the log.
     public struct Traced: Sendable, Equatable {
-        /// The command's place among the commands.
+        /// The command's index in `commands`.
         public var place: Int
-        /// Its trace, with the span of the node that passes it on.
+        /// The trace context, with the forwarding node's span.
         public var trace: TraceContext
 
-        /// Makes the pair.
+        /// Creates a traced command.
         public init(place: Int, trace: TraceContext) {
             self.place = place
             self.trace = trace
         }
     }
 
-    /// Makes a message of these parts.
+    /// Creates a forward message.
     public init(term: Term, commands: [[UInt8]], traces: [Traced] = []) {
         self.term = term
         self.commands = commands
@@ -55,26 +55,26 @@ public struct Forward: Sendable, Equatable {
     public var requests: [RequestID] { commands.compactMap(Command.requestID) }
 }
 
-/// The answer to writes that were not proposed.
+/// The response to forwarded writes that were not proposed.
 public struct ForwardRefusal: Sendable, Equatable {
-    /// Why they were not.
+    /// The reason for a rejection.
     public enum Reason: UInt8, Sendable {
-        /// The receiver does not lead in that term.
+        /// The receiver is not the leader of that term.
         case notLeader = 1
-        /// Too much is waiting to be committed.
+        /// Too many entries are uncommitted.
         case overloaded = 2
-        /// There is no room, on disk or in memory.
+        /// Disk space or memory is exhausted.
         case storageFull = 3
     }
 
-    /// The term that the writes named.
+    /// The term specified by the forward.
     public var term: Term
     /// Why they were not proposed.
     public var reason: Reason
     /// The writes.
     public var requests: [RequestID]
 
-    /// Makes a message of these parts.
+    /// Creates a rejection.
     public init(term: Term, reason: Reason, requests: [RequestID]) {
         self.term = term
         self.reason = reason
@@ -84,20 +84,20 @@ public struct ForwardRefusal: Sendable, Equatable {
 
 /// A message for the inbox of a participant, delivered at most once and not kept on disk.
 public struct Note: Sendable, Equatable {
-    /// Who sent it, as the sender said.
+    /// The sender's self-declared name.
     public var sender: String
     /// The node whose inbox it is for.
     public var recipient: String
-    /// What it is about.
+    /// The channel name.
     public var channel: String
-    /// The identifier that the sender was given.
+    /// The ID that was returned to the sender.
     public var id: RequestID
     /// The content.
     public var body: [UInt8]
     /// The trace that it belongs to, if any.
     public var trace: TraceContext?
 
-    /// Makes a message of these parts.
+    /// Creates an inbox message.
     public init(
         sender: String, recipient: String, channel: String, id: RequestID, body: [UInt8],
         trace: TraceContext? = nil

@@ -3,7 +3,7 @@ import Primitives
 import Store
 
 extension Replica {
-    /// Applies what is committed, up to the limit of one turn, and answers the clients that wait for it.
+    /// Applies committed entries, up to the per-turn limit, and responds to the waiting clients.
     mutating func applyCommitted(at now: Instant, into effects: inout [ReplicaEffect]) {
         var budget = limits.appliesPerTurn
         var end = raft.commit
@@ -38,8 +38,8 @@ extension Replica {
         releaseBarriers(into: &effects)
     }
 
-    /// Applies a command, unless it changes very many keys and this turn has come to it only now: what the
-    /// turn has to say leaves first. So all nodes are busy with it at once, not one after another.
+    /// Applies a command. One that changes very many keys is deferred to the next turn, so that this turn's
+    /// messages are sent first and all nodes apply it concurrently. Returns false if it was deferred.
     private mutating func apply(
         _ entry: Entry, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
@@ -57,8 +57,8 @@ extension Replica {
         return true
     }
 
-    /// The first entry of a term is applied: whatever was sent in an earlier term and was not applied by now
-    /// is in no log that can ever be committed, because terms never decrease along the log. It is sent again.
+    /// Resends the writes from earlier terms when the first entry of `term` is applied. Terms never decrease
+    /// along the log, so those not yet applied can never be committed.
     private mutating func enter(_ term: Term, at now: Instant) {
         appliedTerm = term
         guard !writes.isEmpty else { return }
@@ -67,8 +67,7 @@ extension Replica {
         for id in writes.sent(before: fence) { writes.markUnsent(id, until: now + limits.leaderWait) }
     }
 
-    /// Remembers how far the leader said it had committed. Messages overtake each other, so the greatest
-    /// number of all is what counts.
+    /// Records the leader's commit index. Messages can be reordered, so the maximum is kept.
     mutating func noteCommit(of message: Message) {
         guard message.from == raft.leader, message.term == raft.term else { return }
         switch message.body {
@@ -80,8 +79,8 @@ extension Replica {
         hasHeardLeader = true
     }
 
-    /// Notes when this node was last as current as its leader. A leader that has committed nothing in its
-    /// term may not know yet what the one before it committed, so its followers don't either.
+    /// Records when this node was last up to date with its leader. A leader that has committed nothing in its
+    /// term may not know its predecessor's commit index, so its followers don't either.
     mutating func noteCurrency(at now: Instant) {
         let isCurrent =
             raft.role == .leader
@@ -91,10 +90,9 @@ extension Replica {
         hasHeardLeader = false
     }
 
-    /// Asks for a checkpoint when the log since the last one outgrows the data: so what is written for
-    /// checkpoints stays in proportion to what is written for the log. And when the newest one is damaged:
-    /// then even at the same position, for if nothing can be committed without the node that needs it there
-    /// is no later one.
+    /// Requests a checkpoint when the log since the last one outgrows the data, which keeps checkpoint I/O
+    /// proportional to log I/O. Also requests one when the newest is corrupt, even at the same position: the
+    /// log can't advance if the quorum needs the node that is waiting for it.
     mutating func considerCheckpoint(into effects: inout [ReplicaEffect]) {
         let isDue =
             logBytesSinceCheckpoint > limits.checkpointLogBytes
@@ -118,7 +116,7 @@ extension Replica {
         measureTimers(at: now)
     }
 
-    /// Puts a snapshot of the leader in place of the state.
+    /// Replaces the state with the leader's snapshot.
     mutating func install(
         _ loaded: Keyspace, _ reference: SnapshotReference, at now: Instant,
         into effects: inout [ReplicaEffect]
@@ -133,8 +131,8 @@ extension Replica {
             appliedTerm = max(appliedTerm, position.term)
             configuration = reference.configuration
             logBytesSinceCheckpoint = 0
-            // A snapshot hides which commands it holds: writes that were on their way may be among them, but
-            // not those of a later term than its last entry's.
+            // A snapshot does not list its commands. It may include pending writes, except those of a later
+            // term than its last entry.
             for id in writes.sent(before: position.term.next) {
                 var mayResend = writes[id]?.isRefused == true
                 if isPlanted(.resendsAfterInstall) { mayResend = true }
@@ -145,8 +143,8 @@ extension Replica {
                 }
             }
         }
-        // If the log begins anew after the snapshot, the cache does so too, with the persist that says so.
-        // Else the log goes on beyond the snapshot, and the cache holds what is still to be applied.
+        // If the log is reset, the persist that resets it also clears the cache. Otherwise the log extends
+        // beyond the snapshot, and the cache holds the unapplied entries.
         stepRaft(.snapshotInstalled(reference), at: now, into: &effects)
         releaseBarriers(into: &effects)
     }

@@ -15,9 +15,9 @@ extension Replica {
         effects.append(.frozen(keyspace))
     }
 
-    /// Names the peers that are out of service, so that leadership is not offered to them.
+    /// Sets the peers that are out of service, so that leadership is not transferred to them.
     public mutating func avoid(_ peers: [NodeID]) { raft.avoid(peers) }
 
-    /// Changes the state behind the log's back, for tests of the comparison.
+    /// Changes the state without a log entry, to test the consistency check.
     package mutating func injectDivergence(_ value: UInt8) { keyspace.injectDivergence(value) }
 }

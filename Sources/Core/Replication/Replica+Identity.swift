@@ -25,7 +25,8 @@ extension Replica {
             historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity()?.id)
         }
         guard keyspace.agreedLevel >= .historyIdentity else { return }
-        // After a restore it leads every batch: no command may take a number before the counters have moved.
+        // After a restore this command goes first in every batch, so that no other command is numbered before
+        // the counters have advanced.
         let leadsBatch = keyspace.history.isPendingRestore && !proposals.isEmpty
         guard leadsBatch || now >= historyProposal.retryAt else { return }
         historyProposal.retryAt = now + limits.timerRetry
@@ -48,7 +49,7 @@ extension Replica {
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {
             index = index.next
-            // The length spares decoding large writes.
+            // Checking the length avoids decoding large writes.
             guard entry.kind == .command, entry.payload.count < 128,
                 let command = try? Command(decoding: entry.payload),
                 case .coordinate(.act(let action)) = command.operation,

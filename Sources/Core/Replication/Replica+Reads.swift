@@ -2,20 +2,20 @@ import Consensus
 import Primitives
 import Store
 
-/// Linearizable reads of this node's clients that may not be answered yet.
+/// The pending linearizable reads of this node's clients.
 struct PendingReads: Sendable {
     struct Pending: Sendable {
         var token: UInt64
         var deadline: Instant
-        /// Until when it waits for a leader to ask.
+        /// The deadline for finding a leader.
         var leaderDeadline: Instant
     }
     struct Round: Sendable {
-        /// The questions that were asked for it. All came after its reads, so an answer to any of them will
-        /// do.
+        /// The round's read index requests. All were sent after its reads arrived, so a response to any of
+        /// them is valid.
         var tokens: [UInt64]
         var reads: [Pending]
-        /// When to ask once more, since the question or its answer may be lost.
+        /// When to retry, because the request or its response may be lost.
         var askAgainAt: Instant
     }
     struct Barrier: Sendable {
@@ -23,20 +23,21 @@ struct PendingReads: Sendable {
         var reads: [Pending]
     }
 
-    /// Waiting for a round of their own.
+    /// Reads waiting for the next round.
     var waiting: [Pending] = []
-    /// Waiting for the leader to say how far the log had got.
+    /// Rounds waiting for the leader's read index.
     private(set) var rounds: [Round] = []
-    /// Waiting for that much to be applied here.
+    /// Reads waiting for their read index to be applied.
     var barriers: [Barrier] = []
-    /// Not before then does a new round begin, since the last one failed.
+    /// The earliest start of a new round after a failure.
     var retryAt = Instant.zero
-    /// No later than the first deadline.
+    /// A lower bound on the earliest deadline.
     private(set) var earliestDeadline = Instant.never
     var count = 0
     private var lastToken: UInt64 = 0
 
-    /// When a question is due to a leader that is known, if `limit` rounds may be under way.
+    /// Returns when the next read index request is due, assuming a known leader and at most `limit` rounds in
+    /// flight.
     func nextQuestion(limit: Int) -> Instant {
         var next = Instant.never
         for round in rounds { next = min(next, round.askAgainAt) }
@@ -50,7 +51,7 @@ struct PendingReads: Sendable {
         waiting.append(read)
     }
 
-    /// Begins a round for all that wait, and returns its token.
+    /// Starts a round for all waiting reads and returns its token.
     mutating func startRound(askAgainAt: Instant) -> UInt64 {
         lastToken += 1
         rounds.append(Round(tokens: [lastToken], reads: waiting, askAgainAt: askAgainAt))
@@ -58,7 +59,7 @@ struct PendingReads: Sendable {
         return lastToken
     }
 
-    /// A further token for a round that has waited until `now`, if there is one.
+    /// Returns a new token for a round whose retry is due, if there is one.
     mutating func renewRound(at now: Instant, askAgainAt: Instant) -> UInt64? {
         guard let place = rounds.firstIndex(where: { $0.askAgainAt <= now }) else { return nil }
         lastToken += 1
@@ -67,19 +68,19 @@ struct PendingReads: Sendable {
         return lastToken
     }
 
-    /// The rounds under way may be lost: they are renewed no later than at `instant`.
+    /// Schedules a retry of all rounds in flight, no later than `instant`, because they may be lost.
     mutating func askAgain(at instant: Instant) {
         for place in rounds.indices { rounds[place].askAgainAt = min(rounds[place].askAgainAt, instant) }
     }
 
-    /// The round with this token was answered.
+    /// Completes the round with this token and returns its reads.
     mutating func endRound(_ token: UInt64) -> [Pending]? {
         guard let place = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return nil }
         return rounds.remove(at: place).reads
     }
 
-    /// The question with this token will not be answered. If no other is under way, its reads wait for a
-    /// round that begins at `instant` or later, and for a leader until `leaderDeadline`.
+    /// Handles a failed request. If its round has no other in flight, the reads wait for a new round at
+    /// `instant` or later, and for a leader until `leaderDeadline`.
     mutating func failRound(_ token: UInt64, retryAt instant: Instant, until leaderDeadline: Instant) {
         guard let place = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return }
         rounds[place].tokens.removeAll { $0 == token }
@@ -92,7 +93,7 @@ struct PendingReads: Sendable {
         retryAt = instant
     }
 
-    /// Takes out what has expired.
+    /// Removes the expired reads and returns their tokens.
     mutating func removeExpired(at now: Instant) -> [UInt64] {
         guard now >= earliestDeadline else { return [] }
         var expired: [UInt64] = []
@@ -120,7 +121,7 @@ struct PendingReads: Sendable {
 }
 
 extension Replica {
-    /// A client's linearizable read comes in.
+    /// Handles a client's linearizable read.
     mutating func take(
         read token: UInt64, until deadline: Instant, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
@@ -132,11 +133,11 @@ extension Replica {
         reads.insert(PendingReads.Pending(token: token, deadline: deadline, leaderDeadline: leaderDeadline))
     }
 
-    /// Asks how far the log has got, once for all reads of this turn (Raft thesis, section 6.4), and once
-    /// more for those whose question has not been answered for long.
+    /// Requests one read index for all of this turn's reads (Raft thesis, section 6.4), and retries overdue
+    /// requests.
     mutating func startReadRound(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard raft.leader != nil else { return }
-        // A leader's own round ends with its leadership, if not before.
+        // A leader needs no retry: its round ends, at the latest, when it steps down.
         let askAgainAt =
             raft.role == .leader ? Instant.never : now + max(limits.readRetry, .milliseconds(1))
         while let token = reads.renewRound(at: now, askAgainAt: askAgainAt) {
@@ -149,7 +150,7 @@ extension Replica {
         stepRaft(.read(token: token), at: now, into: &effects)
     }
 
-    /// The leader has confirmed that it led when the round began.
+    /// Handles the leader's confirmation that it was still leader when the round began.
     mutating func finishRound(_ token: UInt64, at index: LogIndex, into effects: inout [ReplicaEffect]) {
         heardCommit = max(heardCommit, index)
         guard let ready = reads.endRound(token) else { return }
@@ -161,13 +162,13 @@ extension Replica {
         }
     }
 
-    /// The question will not be answered.
+    /// Handles a failed read index request.
     mutating func failRound(_ token: UInt64, at now: Instant) {
         let leaderDeadline = raft.leader == nil ? now + limits.leaderWait : .never
         reads.failRound(token, retryAt: now + limits.backOff, until: leaderDeadline)
     }
 
-    /// Releases reads for which enough has been applied.
+    /// Releases the reads whose read index has been applied.
     mutating func releaseBarriers(into effects: inout [ReplicaEffect]) {
         guard !reads.barriers.isEmpty else { return }
         for barrier in reads.barriers where barrier.index <= keyspace.appliedIndex {

@@ -2,28 +2,28 @@ import Consensus
 import Primitives
 package import Store
 
-// Memory and disk have an end. Whoever takes a write decides whether there is room for it, never the
-// replicated state, which must be the same on nodes that have more and on those that have less.
+// Memory and disk limits. The node that accepts a write enforces them, never the replicated state machine,
+// which must behave identically on nodes with different resources.
 
 extension Replica {
-    /// What room there is, and when some is made.
+    /// The remaining write allowance, and the schedule for freeing history.
     struct Room: Sendable {
-        /// Bytes of writes that may be taken until the owner has looked at its memory again.
+        /// The bytes of writes that may be accepted until the caller checks memory again.
         var bytes = Int.max
-        /// Likewise for writes that finish work, which may go on when there is no other room.
+        /// The same for writes that finish work, which may continue when `bytes` is exhausted.
         var reserve = Int.max
         /// When history is freed next; never if there is none to free.
         var freeAt = Instant.never
     }
 
-    /// The disk keeps the node from leading if another one could do better.
+    /// Marks storage as degraded if another node would be a better leader.
     mutating func noteHindrance(at now: Instant, into effects: inout [ReplicaEffect]) {
         var isHampered = isStalled || isShortOfSpace && !areOthersShortOfSpace
         if isPlanted(.fullDiskLeads) { isHampered = false }
         stepRaft(.hampered(isHampered), at: now, into: &effects)
     }
 
-    /// Whether there is no room for what an operation adds. What there is room for counts from now on.
+    /// Whether an operation exceeds the remaining allowance. If it fits, its size is deducted.
     mutating func lacksRoom(for operation: Store.Operation) -> Bool {
         guard refusesWrites || room.bytes < .max else { return false }
         if isPlanted(.writesWithoutMemory), !refusesWrites { return false }
@@ -66,13 +66,13 @@ extension Replica {
         return true
     }
 
-    /// Whether this node may propose commands of its own.
+    /// Whether this node may propose its own commands.
     private var isInCharge: Bool {
         raft.role == .leader && keyspace.appliedTerm == raft.term && raft.transferTarget == nil
     }
 
-    /// As leader, frees history that is due while nobody writes: each command frees a few changes, so there
-    /// are many that do nothing else. Nothing is ever compacted up to revision zero.
+    /// On the leader, frees expired history when there are no writes. Each command frees a few changes, so
+    /// many no-op commands (compactions to revision zero) are proposed.
     mutating func driveFreeing(at now: Instant, wall: WallTime) {
         guard room.freeAt <= now else { return }
         room.freeAt = now + limits.freeingPause
@@ -81,7 +81,7 @@ extension Replica {
         propose(nothings: limits.freeingCommands, wall: wall)
     }
 
-    /// Notes whether there is history to free. What has only grown old is left to the next writes for a
+    /// Schedules the freeing of history. History that has only just aged out is left to regular writes for a
     /// while.
     mutating func noteFreeing(at now: Instant, wall: WallTime) {
         let time = WallTime(milliseconds: wall.milliseconds - limits.freeingDelay.milliseconds)
@@ -92,18 +92,17 @@ extension Replica {
         }
     }
 
-    /// Gives up the state to make room for that of a snapshot, which must follow before anything else
-    /// happens.
+    /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
     public mutating func dropState() { keyspace = Keyspace(limits: keyspace.limits) }
 
-    /// Gives up everything that takes memory: the replica is of no use any more.
+    /// Releases all memory. The replica is unusable afterwards.
     public mutating func clear() {
         dropState()
         cache.removeAll()
     }
 
-    /// Another checkpoint is wanted, which would make the log shorter. If nothing has happened since the last
-    /// one, something has to.
+    /// Requests a checkpoint to shorten the log. If nothing was applied since the last one, a no-op is
+    /// proposed first.
     mutating func wantCheckpoint(wall: WallTime) {
         if keyspace.appliedIndex > checkpoint.position.index {
             owesCheckpoint = !isCheckpointing

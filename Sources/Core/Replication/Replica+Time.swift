@@ -2,28 +2,28 @@ import Consensus
 public import Primitives
 import Store
 
-// What time it is for the log. It follows the leader's clock forward and stays where it is while that is
-// behind: so a clock that was ahead for a moment would hold up all that goes by the time of day until true
-// time has caught up.
+// The log's time follows the leader's clock forward and stands still while that clock is behind. Without
+// correction, a clock that was briefly ahead would delay everything scheduled by wall-clock time until real
+// time caught up.
 
 extension Replica {
-    /// The log's time may be ahead of a leader's clock by so much, in milliseconds: clocks that are taken for
-    /// right differ by a second each from what most of them agree on.
+    /// The milliseconds by which the log's time may be ahead of the leader's clock. Each trusted clock may
+    /// differ by a second from the majority.
     public static let tolerance: Int64 = 3_000
-    /// A clock that was set back by more than this, in milliseconds, is believed only after a while: time
-    /// zones are less apart, but a clock without a battery may have begun anew.
+    /// A clock set back by more than this many milliseconds is trusted only after a delay. Time zone errors
+    /// are smaller, but a clock without a battery may have been reset.
     public static let longestError: Int64 = 26 * 3_600_000
-    /// For so long such a clock has to say the same.
+    /// How long such a clock must stay behind before it is trusted.
     private static let doubt = Instant.Span.seconds(60)
-    /// No clock is right that shows less: 2026-11-01.
+    /// The earliest plausible time: 2026-11-01.
     public static let oldestTime = WallTime(milliseconds: 1_793_491_200_000)
 
-    /// Whether the log's time is ahead of a clock by more than two right ones differ.
+    /// Whether the log's time is ahead of `wall` by more than the tolerance.
     func isAhead(of wall: WallTime) -> Bool {
         keyspace.lastTime.milliseconds - wall.milliseconds > Self.tolerance && wall >= Self.oldestTime
     }
 
-    /// As leader: says in the log what time it is if the log's time is ahead of that.
+    /// On the leader, proposes to set the log's time back if it is ahead.
     mutating func correctTime(at now: Instant, wall: WallTime) {
         if isPlanted(.timeStaysAhead) { return timing.aheadSince = nil }
         guard isAhead(of: wall) else { return timing.aheadSince = nil }
@@ -44,8 +44,7 @@ extension Replica {
 }
 
 extension Operation {
-    /// The same by a clock that shows `wall`, for a log whose time is ahead: what is to begin at a time of
-    /// day begins when so much has passed as is left until then.
+    /// Converts absolute start times into delays from `wall`, for use while the log's time is ahead.
     func counting(from wall: WallTime) -> Operation {
         if case .fenced(let fences, let operation) = self {
             return .fenced(fences, operation.counting(from: wall))
@@ -54,7 +53,7 @@ extension Operation {
         case let add as AddTask: return .act(AddTask(add.task.counting(from: wall)))
         case let add as AddTaskBatch:
             let items = add.batch.items.map { TaskBatch.Item($0.task.counting(from: wall), after: $0.after) }
-            // The order is the same, so there is no circle.
+            // The dependencies are unchanged, so the batch still has no cycle.
             return (try? TaskBatch(items)).map { .act(AddTaskBatch($0)) } ?? self
         default: return self
         }

@@ -2,51 +2,50 @@ import Consensus
 import Primitives
 import Store
 
-// The leader decides that a timer of the replicated state has run out, by its monotonic clock, and says so in
-// the log, naming its term. A new leader goes by the earlier of two deadlines, neither of which is too early:
+// The leader decides by its monotonic clock that a replicated timer has expired, and records that in the log
+// with its term. A new leader uses the earlier of two deadlines, neither of which is too early:
 //
-// - Its own, measured from when it applied the entry that armed the timer. That was after the entry was
-//   committed, so after the request was sent, and the client can't count on more. Every renewal arms another
-//   timer. After a restart, or when a snapshot was installed, it is measured from then, by what was recorded
-//   in the state by that time, or from anew where the entry is applied again: both are later still.
-// - What was recorded to be left, counted from when the new leader begins. It was no less than what was left
-//   by the deadline of the leader that recorded it, and time has passed since.
+// - Its own, measured from when it applied the entry that armed the timer. That was after the commit, and so
+//   after the client sent the request. Every renewal arms a new timer. After a restart or a snapshot, the
+//   timer restarts from the recorded remaining time, or in full if the entry is replayed. Both only delay it.
+// - The recorded remaining time, counted from when the new leader takes over. It was at least the remaining
+//   time on the leader that recorded it, and time has passed since.
 //
-// By induction over leaders no deadline is ever too early, by clocks that run alike; and where they don't, a
-// change of leaders adds no error to that of the fastest clock among them, since each measures a part of the
-// time at most. So there is no margin. And the deadline of a leader that was not restarted since the timer
-// was armed is off by no more than what the entry took to reach it, however many others have led meanwhile.
+// By induction over leaders, no deadline is early if the clocks run at the same rate. If they don't, the
+// error is at most that of the fastest clock, because each leader measures only part of the time. So no
+// safety margin is needed. A leader that has not restarted since the timer was armed is late only by the
+// entry's replication delay, however many leaders came before it.
 
 extension Replica {
-    /// Which timers are fired, and when.
+    /// The scheduling state of the replicated timers.
     struct Timing: Sendable {
         var queue = TimerQueue()
-        /// The term of this node's leadership for which it has looked at what was recorded; nil while it may
-        /// fire none.
+        /// The term in which this leader has applied the recorded remaining times; nil while it may not fire
+        /// timers.
         var term: Term?
-        /// Timers of which a firing is under way.
+        /// The timers whose firing is proposed but not yet applied.
         var firing: Set<UInt64> = []
-        /// Not before then is another batch fired while one is under way.
+        /// The earliest time at which another batch is fired while one is in flight.
         var retryAt = Instant.zero
-        /// Not before then is it recorded again how much is left of timers.
+        /// The earliest time at which remaining times are recorded again.
         var nextNotes = Instant.zero
-        /// The timers that stand for times of day.
+        /// The timers for absolute wall-clock times.
         var dates = TimesOfDay()
-        /// Since when the log's time is ahead of this leader's clock; nil if it is not.
+        /// Since when the log's time has been ahead of this leader's clock; nil if it is not.
         var aheadSince: Instant?
-        /// Not before then is it said again that the log's time is ahead.
+        /// The earliest time of the next proposal to set the log's time back.
         var nextTurnBack = Instant.zero
-        /// How far the wall clock was ahead when it was first looked at, which only a planted bug does.
+        /// The initial offset of the wall clock. Used only by a planted bug.
         var wallAhead: Int64?
     }
 
-    /// The running timers by this node's clock.
+    /// The running timers, by this node's clock.
     public var timers: TimerQueue { timing.queue }
 
-    /// Begins to measure every timer of the state anew: it was restored.
+    /// Restarts all timers from a restored state.
     mutating func measureTimers(at now: Instant) {
         timing = Timing()
-        // What the state had to tell before is in the rows.
+        // Discard earlier events: the rows already reflect them.
         _ = keyspace.takeNews()
         var queue = TimerQueue()
         keyspace.coordination.forEachTimer { number, duration, remaining in
@@ -55,13 +54,13 @@ extension Replica {
             queue.arm(number, at: deadline, duration: .milliseconds(Int(duration)), now: now)
         }
         timing.queue = queue
-        // Nobody has measured while this node was down, and perhaps no other node was up.
+        // No time was measured while this node was down, and all nodes may have been down.
         keyspace.coordination.forEachDate { number, time in
             timing.dates.insert(number, time, isExact: false)
         }
     }
 
-    /// Tells what has just been applied to whoever waits for it.
+    /// Handles the events produced by the entry just applied: updates timers and notifies waiters.
     mutating func takeNews(at now: Instant, into effects: inout [ReplicaEffect]) {
         for news in keyspace.takeNews() {
             switch news {
@@ -86,9 +85,9 @@ extension Replica {
         }
     }
 
-    /// As leader: proposes that what has run out fires, and records what is left of long timers.
+    /// On the leader, proposes to fire expired timers and to record the remaining time of long ones.
     mutating func driveTimers(at now: Instant, wall: WallTime) {
-        // Every renewal of earlier terms must be known.
+        // All renewals from earlier terms must be applied first.
         guard raft.role == .leader, keyspace.appliedTerm == raft.term, raft.transferTarget == nil else {
             timing.term = nil
             return
@@ -123,11 +122,11 @@ extension Replica {
         }
         if timing.nextNotes <= now, timing.queue.nextNote() <= now {
             let left = timing.queue.takeNotes(at: now, limit: limits.timersPerNote)
-            // What is left over comes soon, but not at once: applying it all would hold up everybody else.
+            // Record the rest after a short delay, because applying all at once would block other requests.
             let isAll = left.count < limits.timersPerNote
             timing.nextNotes = now + (isAll ? .seconds(1) : limits.notePause)
             let noted = left.map { left in
-                // A part of a millisecond counts as a whole one: what is left never shrinks by being told.
+                // Round up, so that recording never shortens the remaining time.
                 TimerCommand.TimeLeft(number: left.number, milliseconds: left.left.milliseconds + 1)
             }
             if !noted.isEmpty { propose(.timers(.elapsed(term: raft.term, noted)), wall: wall) }
@@ -146,7 +145,7 @@ extension Replica {
         timing.queue = queue
     }
 
-    /// Notes when a timer is to be seen to, after everything of the turn was applied.
+    /// Schedules the next timer check, after this turn's entries are applied.
     mutating func noteTimers(at now: Instant, wall: WallTime) {
         guard timing.term != nil else {
             // A leader that has just applied the first entry of its term begins at once.
@@ -162,7 +161,7 @@ extension Replica {
         nextTimer = next
     }
 
-    /// Proposes what the leader has to say about time, before or after all else that this turn proposes.
+    /// Proposes a command of the leader's own, before or after this turn's other proposals.
     mutating func propose(_ command: CoordinationCommand, wall: WallTime, first: Bool = false) {
         let command = Command(requestID: .none, time: wall, operation: .coordinate(command))
         let proposal = QueuedProposal(

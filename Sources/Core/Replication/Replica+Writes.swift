@@ -10,38 +10,38 @@ struct PendingWrites: Sendable {
         var deadline: Instant
         var mayForward: Bool
         var trace: TraceContext?
-        /// Whether it is the node's own.
+        /// Whether the node itself issued the write.
         var isOwn: Bool
-        /// Until when it waits for a leader.
+        /// The deadline for finding a leader.
         var leaderDeadline: Instant
-        /// The term in which it was proposed or forwarded; nil while it certainly is in no log.
+        /// The term in which it was proposed or forwarded; nil while it is definitely not in any log.
         var sentTerm: Term?
-        /// Whether the leader of that term has said that it did not propose it. It waits for the next one.
+        /// Whether that term's leader rejected it, so that it waits for the next leader.
         var isRefused = false
-        /// How often it was proposed or forwarded, less the times that are known to have come to nothing.
+        /// The number of times that it was proposed or forwarded, excluding attempts known to have failed.
         var openSends = 0
 
         /// Whether it is certain that it will not be committed unless it is sent again.
         var isInNoLog: Bool { sentTerm == nil || isRefused }
-        /// When it is given up.
+        /// When it times out.
         var expiry: Instant { isInNoLog ? min(deadline, leaderDeadline) : deadline }
     }
 
     /// Keyed by request; never iterated where order could reach an effect without sorting.
     private(set) var byRequest: [RequestID: Pending] = [:]
     private(set) var bytes = 0
-    /// How many are the node's own.
+    /// The number of internal writes.
     private var ownCount = 0
     /// Not yet sent, in the order of arrival.
     var waiting: [RequestID] = []
     /// To be forwarded at the end of this turn, in the order of arrival.
     var toForward: [RequestID] = []
-    /// Not before then are writes given to the leader, since it could not be reached just now.
+    /// The earliest time of the next submission after the leader was unreachable.
     var retryAt = Instant.zero
-    /// No later than the first expiry.
+    /// A lower bound on the earliest expiry.
     private(set) var earliestDeadline = Instant.never
 
-    /// How many clients wait for.
+    /// The number of writes from clients.
     var clientCount: Int { byRequest.count - ownCount }
     var isEmpty: Bool { byRequest.isEmpty }
 
@@ -62,13 +62,13 @@ struct PendingWrites: Sendable {
         return pending
     }
 
-    /// It goes on its way in `term`.
+    /// Marks a write as sent in `term`.
     mutating func markSent(_ id: RequestID, in term: Term) {
         byRequest[id]?.sentTerm = term
         byRequest[id]?.openSends += 1
     }
 
-    /// It certainly is in no log: it waits to be sent again, for a leader until `leaderDeadline`.
+    /// Requeues a write that is definitely not in any log. It waits for a leader until `leaderDeadline`.
     mutating func markUnsent(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.sentTerm != nil else { return }
         pending.sentTerm = nil
@@ -79,8 +79,8 @@ struct PendingWrites: Sendable {
         waiting.append(id)
     }
 
-    /// The leader of the term in which it was sent did not propose it. It waits until an entry of a later
-    /// term was applied, for at most as long as it would wait for a leader.
+    /// Marks a write as rejected by its term's leader. It waits for an entry of a later term to be applied,
+    /// until `leaderDeadline`.
     mutating func markRefused(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.sentTerm != nil else { return }
         pending.isRefused = true
@@ -89,8 +89,8 @@ struct PendingWrites: Sendable {
         byRequest[id] = pending
     }
 
-    /// One of the times it was sent has come to nothing. Which one is not known, for the news may be late: so
-    /// it is certainly in no log only when that is so of every time.
+    /// Records that one attempt was lost. The report may be late and refer to any attempt, so the write is
+    /// requeued only when all attempts have failed.
     mutating func noteLost(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.openSends > 0 else { return }
         pending.openSends -= 1
@@ -98,7 +98,7 @@ struct PendingWrites: Sendable {
         if pending.openSends == 0 { markUnsent(id, until: leaderDeadline) }
     }
 
-    /// One of the times it was sent has been refused.
+    /// Records that one attempt was rejected.
     mutating func noteRefused(_ id: RequestID) { byRequest[id]?.openSends -= 1 }
 
     /// Those sent in a term before `term`, in a fixed order.
@@ -107,7 +107,7 @@ struct PendingWrites: Sendable {
             .sorted { ($0.high, $0.low) < ($1.high, $1.low) }
     }
 
-    /// Takes out what has expired, in a fixed order.
+    /// Removes and returns the expired writes, in a deterministic order.
     mutating func removeExpired(at now: Instant) -> [(id: RequestID, write: Pending)] {
         guard now >= earliestDeadline else { return [] }
         var expired: [(id: RequestID, write: Pending)] = []
@@ -125,7 +125,7 @@ struct PendingWrites: Sendable {
 }
 
 extension Replica {
-    /// A client's write comes in.
+    /// Handles a client's write.
     mutating func take(
         _ write: Write, at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]
     ) {
@@ -140,7 +140,7 @@ extension Replica {
         if isAhead(of: wall) { operation = operation.counting(from: wall) }
         if keyspace.agreedLevel < .contentTypes { operation = operation.withoutTypes }
         if isPlanted(.checksFencesWhenAsked), case .fenced(let fences, let inner) = operation {
-            // What is stale by now gets a token that nothing has.
+            // Replace a stale fence's token with one that never matches.
             let checked = fences.map { fence in
                 let isHeld = keyspace.isHeld(fence.seat, token: fence.token)
                 return isHeld ? fence : Fence(fence.seat, token: 0)
@@ -158,20 +158,19 @@ extension Replica {
             as: write.requestID)
     }
 
-    /// Whether this node leads without room on its disk, and nobody is about to take over. Elsewhere they
-    /// wait for a leader, or go to it.
+    /// Whether this node is a leader that is low on disk space, with no successor about to take over.
+    /// Otherwise writes wait for a leader or are forwarded.
     public var refusesWrites: Bool {
         isShortOfSpace && raft.role == .leader && (raft.transferTarget == nil || raft.isLastResort)
     }
 
-    /// Whether there is a leader that takes writes. While leadership is handed over they wait for the next
-    /// one.
+    /// Whether a leader is accepting writes. During a leadership transfer they wait for the next leader.
     var canSubmit: Bool {
         if isPlanted(.proposesDuringTransfer) { return raft.leader != nil }
         return raft.leader != nil && raft.transferTarget == nil
     }
 
-    /// Gives every waiting write to the leader, if there is one.
+    /// Submits all waiting writes to the leader, if there is one.
     mutating func submitWaiting(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard !writes.waiting.isEmpty, canSubmit, writes.retryAt <= now else { return }
         let waiting = writes.waiting
@@ -193,7 +192,7 @@ extension Replica {
         }
     }
 
-    /// Hands this turn's proposals to the core.
+    /// Passes this turn's proposals to Raft.
     mutating func propose(at now: Instant, into effects: inout [ReplicaEffect]) {
         defer { proposeMembers(at: now, into: &effects) }
         guard !proposals.isEmpty else { return }
@@ -205,7 +204,7 @@ extension Replica {
         proposals.removeAll(keepingCapacity: true)
     }
 
-    /// Apart from the writes: if it is refused none of them is meant.
+    /// Proposes the configuration separately, so that its rejection does not affect the writes.
     private mutating func proposeMembers(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard let next = nextConfiguration else { return }
         nextConfiguration = nil
@@ -218,7 +217,7 @@ extension Replica {
         guard !writes.toForward.isEmpty else { return }
         let ids = writes.toForward
         writes.toForward.removeAll(keepingCapacity: true)
-        // What is to be forwarded was chosen in this turn, after its last event.
+        // The writes were selected in this turn, after its last event, so the leader has not changed.
         guard let leader = raft.leader, leader != raft.id else { preconditionFailure("no leader: \(raft)") }
         var forward = Forward(term: raft.term, commands: [])
         var size = 0
@@ -239,7 +238,7 @@ extension Replica {
         if !forward.commands.isEmpty { effects.append(.send(.forward(forward), to: leader)) }
     }
 
-    /// A follower passes its clients' writes on.
+    /// Handles writes forwarded by a follower.
     mutating func take(
         _ forward: Forward, from peer: NodeID, wall: WallTime, into effects: inout [ReplicaEffect]
     ) {
@@ -254,7 +253,7 @@ extension Replica {
                 refused.append(id)
                 continue
             }
-            // The leader's clock orders commit times (its own, not the follower's).
+            // Commit times come from the leader's clock, not the follower's.
             Command.setTime(wall, in: &payload)
             proposals.append(
                 QueuedProposal(requestID: id, term: forward.term, origin: peer, payload: payload))
@@ -269,7 +268,7 @@ extension Replica {
         }
     }
 
-    /// The leader did not take writes that were forwarded.
+    /// Handles the leader's rejection of forwarded writes.
     mutating func take(
         _ refusal: ForwardRefusal, from peer: NodeID, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
@@ -279,7 +278,7 @@ extension Replica {
             switch refusal.reason {
             case .notLeader where raft.term > refusal.term:
                 writes.markUnsent(id, until: now + limits.leaderWait)
-            // It is handing over, or has stepped down: there is nobody else to turn to in this term.
+            // The leader is transferring leadership or has stepped down, and this term has no other.
             case .notLeader: writes.markRefused(id, until: now + limits.leaderWait)
             case .overloaded: refuse(id, .overloaded, into: &effects)
             case .storageFull: refuse(id, .storageFull, into: &effects)
@@ -287,7 +286,7 @@ extension Replica {
         }
     }
 
-    /// The core did not take the last `count` of this turn's proposals.
+    /// Handles Raft's rejection of the last `count` proposals of this turn.
     mutating func refuseProposals(
         _ count: Int, _ reason: ProposalRefusal, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
@@ -306,7 +305,7 @@ extension Replica {
             if let last = answers.last, last.peer == origin, last.refusal.term == proposal.term {
                 answers[answers.count - 1].refusal.requests.append(proposal.requestID)
             } else {
-                // The term is the one that the sender named: this node's may have moved on since.
+                // Use the sender's term, because this node's may have advanced.
                 let refusal = ForwardRefusal(
                     term: proposal.term, reason: isOverloaded ? .overloaded : .notLeader,
                     requests: [proposal.requestID])

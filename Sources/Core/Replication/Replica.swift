@@ -1,61 +1,63 @@
-// One node's replicated half: consensus and store composed. It takes client requests and peer messages as
-// events, and says what to persist, to send and to answer; it does no I/O and reads no clock.
+// Combines Raft and the store. The replica consumes client requests and peer messages as events, and emits
+// what to persist, send and respond. It does no I/O and reads no clock.
 public import Consensus
 public import Primitives
 public import Store
 
 /// One node's replica of the cluster's state.
 ///
-/// The owner steps it with every event of a turn, then calls ``endTurn(at:wall:into:)`` once, so that a
-/// turn's writes share one disk write and one message per peer, and its reads share one round.
+/// In each loop iteration (a turn) the caller steps every pending event, then calls
+/// ``endTurn(at:wall:into:)`` once. A turn's writes share one disk write and one message per peer, and its
+/// reads share one round.
 public struct Replica: Sendable {
-    /// Bounds on what a replica holds.
+    /// A replica's limits and timeouts.
     public struct Limits: Sendable {
-        /// Writes that wait for their outcome; more are refused as overloaded.
+        /// The maximum number of pending writes. More are rejected as overloaded.
         public var pendingWrites = 32_768
-        /// Bytes of writes that wait; more are refused as overloaded.
+        /// The maximum bytes of pending writes. More are rejected as overloaded.
         public var pendingBytes = 64 << 20
-        /// Reads that wait for a round; more are refused as overloaded.
+        /// The maximum number of pending reads. More are rejected as overloaded.
         public var pendingReads = 65_536
         /// Bytes of applied entries kept in memory for followers that lag.
         public var entryCacheBytes = 8 << 20
-        /// Bytes of commands in one forward.
+        /// The maximum bytes of commands in one forward message.
         public var forwardBytes = 1 << 20
-        /// Entries applied in one turn.
+        /// The maximum number of entries applied per turn.
         public var appliesPerTurn = 8_192
-        /// A command that changes more keys begins a turn of its own. And so many changes that were left for
-        /// later are put into history at a time.
+        /// A command that changes more keys than this starts its own turn. Also the number of deferred
+        /// changes added to the history at a time.
         public var changesPerTurn = 4_096
-        /// The time from one such part to the next, most of which is left to others.
+        /// The interval between two such batches of history, which leaves most of the time for other work.
         public var historyPause = Instant.Span.milliseconds(4)
         /// A checkpoint is due when the log since the last one outgrows both this and the data.
         public var checkpointLogBytes = 64 << 20
         /// How long a write or read waits for a leader to be found.
         public var leaderWait = Instant.Span.seconds(2)
-        /// After how long an unanswered read round is asked again.
+        /// The time after which a read index request without a response is retried.
         public var readRetry = Instant.Span.milliseconds(300)
-        /// How long to wait after a failure to reach the leader before it is tried again.
+        /// The delay before retrying after the leader was unreachable.
         public var backOff = Instant.Span.milliseconds(5)
-        /// Read rounds under way at a time: what comes meanwhile shares the next one.
+        /// The maximum number of read rounds in flight. Later reads share the next round.
         public var readRounds = 4
-        /// Timers that are fired by one command.
+        /// The maximum number of timers fired by one command.
         public var timersPerFiring = 64
-        /// Of so many timers it is recorded in one entry how much is left.
+        /// The maximum number of timers whose remaining time is recorded in one entry.
         public var timersPerNote = 128
-        /// How long the next such entry waits if there was more to record: all of them together take no more
-        /// than a few percent of the node's time.
+        /// The delay before the next such entry if more remain, which limits them to a few percent of the
+        /// node's time.
         public var notePause = Instant.Span.milliseconds(25)
-        /// After how long a timer is fired again whose firing was not applied.
+        /// The time after which a timer is fired again if its firing was not applied.
         public var timerRetry = Instant.Span.seconds(1)
-        /// Who joins has its vote once it lacks no more committed entries than this.
+        /// A joining node is promoted to voter once it lags by at most this many committed entries.
         public var joiningLag: UInt64 = 1_000
-        /// What counts as agreed without the log: for simulations, whose nodes are all alike.
+        /// The format level assumed without a log entry, for simulations in which all nodes run the same
+        /// build.
         public var leastLevel = FormatLevel.first
-        /// Commands that are proposed together to free history; each frees four changes.
+        /// The number of commands proposed together to free history. Each frees four changes.
         public var freeingCommands = 1_024
-        /// The time between two such proposals: they leave most of the node's time to others.
+        /// The interval between two such proposals, which leaves most of the node's time for other work.
         public var freeingPause = Instant.Span.milliseconds(10)
-        /// How long history that has grown too old is left to the writes of others.
+        /// How long expired history is left for client writes to free.
         public var freeingDelay = Instant.Span.seconds(60)
         /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
         public var digestInterval: Instant.Span? = .seconds(5)
@@ -64,23 +66,23 @@ public struct Replica: Sendable {
         public init() {}
     }
 
-    /// The consensus core; read it, and leave changing it to the replica.
+    /// The Raft state. Only the replica may modify it.
     public internal(set) var raft: Raft
     /// The state as of the last applied entry.
     public internal(set) var keyspace: Keyspace
-    /// Bounds on what is held.
+    /// The limits and timeouts.
     public let limits: Limits
-    /// Whether the disk is nearly full: the node leads only if no other does, and then refuses what needs
-    /// room.
+    /// Whether the disk is nearly full. The node then leads only if no other does, and rejects writes that
+    /// consume space.
     public internal(set) var isShortOfSpace = false
-    /// Whether so many others are short of space, too, that it does not help if one of them leads.
+    /// Whether so many peers are also low on space that a leadership transfer would not help.
     var areOthersShortOfSpace = false
-    /// Whether the disk has not answered for long: the node leads only if no other does.
+    /// Whether the disk has been unresponsive for a long time. The node then leads only if no other does.
     public internal(set) var isStalled = false
-    /// When this node last knew that it had applied all that its leader had committed, as of the leader's
-    /// latest message. A leader that was deposed may not know of it for an election timeout, and messages
-    /// take their time: so much may be added to the lag. Nil until a leader has confirmed it since the start:
-    /// how old the copy on disk is, nobody knows.
+    /// When this node last had applied the commit index in its leader's latest message. The real staleness
+    /// may be greater by an election timeout, during which a deposed leader may not know it, plus the message
+    /// delay. Nil until a leader has confirmed the state since startup, because the age of the data on disk
+    /// is unknown.
     public internal(set) var currentAsOf: Instant?
     /// The newest durable checkpoint.
     public internal(set) var checkpoint: SnapshotReference
@@ -92,34 +94,35 @@ public struct Replica: Sendable {
     var writes = PendingWrites()
     var reads = PendingReads()
     var proposals: [QueuedProposal] = []
-    /// What is proposed at the end of the turn, after the writes.
+    /// The configuration to propose at the end of the turn, after the writes.
     var nextConfiguration: Configuration?
     var raftEffects: [Consensus.Effect] = []
     var appliedTerm: Term
-    /// An entry that was left for the next turn.
+    /// An entry deferred to the next turn.
     var putOff: LogIndex?
-    /// The index at which a copy of the state is wanted.
+    /// The index at which to freeze a copy of the state.
     var freezeAt: LogIndex?
     var isCheckpointing = false
-    /// Whether a checkpoint is due however short the log is: the newest one is damaged.
+    /// Whether a checkpoint is due regardless of the log's size, for example because the newest one is
+    /// corrupt.
     var owesCheckpoint = false
     var logBytesSinceCheckpoint = 0
-    /// The most that a leader ever said to be committed.
+    /// The highest commit index reported by any leader.
     var heardCommit = LogIndex.zero
-    /// Whether the leader gave a sign of life in this turn.
+    /// Whether a message from the leader arrived in this turn.
     var hasHeardLeader = false
     var nextSweep = Instant.never
-    /// When history is continued that is behind.
+    /// When to add the next batch of deferred changes to the history.
     var nextHistory = Instant.zero
     var timing = Timing()
-    /// When a timer is to be seen to.
+    /// When the timers are next checked.
     var nextTimer = Instant.never
     var room = Room()
     var historyProposal = HistoryProposal()
-    /// A random number of this process, from which a history without an identity gets one.
+    /// A per-process random number, which becomes the identity of a history that has none.
     public var entropy: UInt64 = 0
 
-    /// A proposal of this turn, and who wants it.
+    /// A proposal of this turn, and its origin.
     struct QueuedProposal: Sendable {
         var requestID: RequestID
         /// The term it is meant for.
@@ -129,23 +132,23 @@ public struct Replica: Sendable {
         var payload: [UInt8]
     }
 
-    /// Starts from what was found on disk.
+    /// Creates a replica from recovered state.
     ///
     /// - Parameters:
-    ///   - raft: the core, restored; its commit index must not be below what `keyspace` has applied.
+    ///   - raft: the restored Raft state; its commit index must not be below the applied index of `keyspace`.
     ///   - keyspace: the state with every entry up to its applied index.
     ///   - configuration: the members as of that index.
-    ///   - tail: the entries of the log above the keyspace's applied index.
+    ///   - tail: the log entries after the keyspace's applied index.
     ///   - checkpoint: the newest durable checkpoint.
-    ///   - logBytes: bytes of the log after the checkpoint, so that restarts don't put off the next one.
-    ///   - now: from when on this node measures the timers of the state.
+    ///   - logBytes: the size of the log after the checkpoint, so that restarts don't delay the next one.
+    ///   - now: the time from which this node measures the state's timers.
     public init(
         raft: Raft, keyspace: Keyspace, configuration: Configuration, tail: [Entry],
         checkpoint: SnapshotReference, limits: Limits = Limits(), logBytes: Int = 0, now: Instant
     ) {
         precondition(
             raft.commit >= keyspace.appliedIndex,
-            "commit index \(raft.commit) below the applied one, \(keyspace.appliedIndex)")
+            "commit index \(raft.commit) is below the applied index \(keyspace.appliedIndex)")
         precondition(
             tail.first.map { $0.index == keyspace.appliedIndex.next }
                 ?? (raft.lastIndex == keyspace.appliedIndex),
@@ -172,7 +175,7 @@ public struct Replica: Sendable {
         return deadline
     }
 
-    /// Advances by one event.
+    /// Handles one event.
     public mutating func step(
         _ event: ReplicaEvent, at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]
     ) {
@@ -243,7 +246,7 @@ public struct Replica: Sendable {
         }
     }
 
-    /// Ends a turn: proposes, forwards and asks for what came in since the last one.
+    /// Ends a turn: proposes or forwards its writes, starts its reads, and applies committed entries.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]) {
         correctTime(at: now, wall: wall)
         submitWaiting(at: now, into: &effects)
@@ -275,7 +278,7 @@ public struct Replica: Sendable {
         nextSweep = min(writes.earliestDeadline, reads.earliestDeadline)
     }
 
-    /// Steps the core and carries out what it asks.
+    /// Steps Raft and performs its effects.
     mutating func stepRaft(
         _ event: Consensus.Event, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
@@ -304,9 +307,9 @@ public struct Replica: Sendable {
         }
     }
 
-    /// Turns the core's effects into the replica's.
+    /// Converts Raft's effects into the replica's.
     private mutating func carryOut(at now: Instant, into effects: inout [ReplicaEffect]) {
-        // Index by index: carrying one out can neither add to nor remove from the list.
+        // Indexing is safe, because performing an effect does not change the list.
         for place in raftEffects.indices {
             switch raftEffects[place] {
             case .persist(let persist):
@@ -350,7 +353,7 @@ public struct Replica: Sendable {
             .send(.consensus(replicate.message(from: raft.id, carrying: entries)), to: replicate.to))
     }
 
-    /// Fails requests whose time is over.
+    /// Fails requests that have timed out.
     private mutating func sweep(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard now >= nextSweep else { return }
         for expired in writes.removeExpired(at: now) {

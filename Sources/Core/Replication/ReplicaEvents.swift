@@ -2,28 +2,28 @@ public import Consensus
 public import Primitives
 public import Store
 
-/// A client's wish to change the store.
+/// A client's write request.
 public struct Write: Sendable {
-    /// What the owner calls this request by.
+    /// The caller's identifier for this request.
     public var token: UInt64
-    /// Under which the outcome can be found; unique.
+    /// The unique ID under which the outcome can be looked up.
     public var requestID: RequestID
     /// The change.
     public var operation: Store.Operation
-    /// By what the request is recognised if it comes again.
+    /// The idempotency key, by which a retry is recognised.
     public var once: OnceKey?
-    /// When the client no longer waits.
+    /// When the request times out.
     public var deadline: Instant
-    /// Whether another node may be asked to propose it.
+    /// Whether the write may be forwarded to the leader.
     public var mayForward: Bool
-    /// The trace that it belongs to, if any: the leader is told, the log is not.
+    /// The trace context, if any. It is sent to the leader but not written to the log.
     public var trace: TraceContext?
-    /// Who asks, as `Principal.text` says it; empty if nobody was recognised.
+    /// The principal, formatted as `Principal.text`; empty if the client is not authenticated.
     public var principal = ""
-    /// Whether the node asks for itself. There are few such writes, and clients' limits are not for them.
+    /// Whether the node itself issued the write. Such writes are rare and exempt from the client limits.
     public var isOwn = false
 
-    /// Makes a request of these parts.
+    /// Creates a write request.
     public init(
         token: UInt64, requestID: RequestID, operation: Store.Operation, deadline: Instant,
         mayForward: Bool = true, trace: TraceContext? = nil, once: OnceKey? = nil
@@ -38,117 +38,118 @@ public struct Write: Sendable {
     }
 }
 
-/// What can happen to a ``Replica``. A keyspace is large, and events are moved a lot: so it stands apart.
+/// An input to a ``Replica``. The case with a keyspace is indirect, because a keyspace is large and events
+/// are copied often.
 public enum ReplicaEvent: Sendable {
-    /// The replica's deadline has come.
+    /// The replica's deadline has passed.
     case timeout
-    /// A message came from a peer. Consensus messages may be repeated; forwarded writes and their refusals
-    /// must not be, because a write is proposed as often as it comes.
+    /// A message from a peer. Raft messages may be duplicated, but forwarded writes and their rejections must
+    /// not be, because each copy of a write is proposed.
     case received(PeerMessage, from: NodeID)
-    /// A client wants to write.
+    /// A client's write.
     case write(Write)
-    /// A client wants to read what is at least as new as every write answered before now.
+    /// A client's linearizable read, which must see every write acknowledged before now.
     case read(token: UInt64, deadline: Instant)
     /// Everything up to this ``Consensus/Persist`` is on disk.
     case persisted(sequence: UInt64)
-    /// A batch with these forwarded writes certainly never reached the peer. To be told once for each batch.
+    /// A batch with these forwarded writes definitely did not reach the peer. Report each batch only once.
     case undelivered([RequestID])
     /// Nothing can be sent to this peer at the moment.
     case peerUnreachable(NodeID)
     /// The peer's connections were closed: its process may be gone.
     case peerDisconnected(NodeID)
-    /// Hand leadership to this voter, or to the most advanced one.
+    /// Transfer leadership to this voter, or to the most up-to-date one.
     case transferLeadership(to: NodeID?)
-    /// A checkpoint is durable and the log was cut: it now begins at `firstIndex`.
+    /// A checkpoint is durable, and the compacted log now begins at `firstIndex`.
     case checkpointWritten(SnapshotReference, firstIndex: LogIndex)
     /// A checkpoint could not be written; a later one will be tried.
     case checkpointFailed
-    /// The checkpoint at this position went bad on disk. Unless there is a newer one, or one is being
-    /// written, the present state is to be written as another one at once.
+    /// The checkpoint at this position is corrupt. A new one is written immediately, unless a newer one
+    /// exists or is being written.
     case checkpointDamaged(LogPosition)
-    /// A snapshot from the leader is durable, and this is what it holds.
+    /// A snapshot from the leader is durable and was loaded into this keyspace.
     indirect case snapshotLoaded(Keyspace, SnapshotReference)
-    /// A snapshot from the leader could not be had.
+    /// A snapshot from the leader could not be fetched.
     case snapshotFailed(SnapshotReference)
-    /// Whether the disk has room for more than what is reserved.
+    /// Whether the disk has no free space beyond the reserve.
     case storage(isShortOfSpace: Bool)
-    /// Whether no leader could take writes that need room on disks, as far as the owner knows.
+    /// Whether, as far as the caller knows, no other leader could accept writes that consume disk space.
     case othersShortOfSpace(Bool)
-    /// So many bytes of writes that need room may be taken until this is told again.
+    /// The bytes of space-consuming writes that may be accepted until the next such event.
     case memory(room: Int)
-    /// Another checkpoint would make the log shorter, and the disk needs that.
+    /// The disk is low on space, and a checkpoint would shorten the log.
     case checkpointWanted
-    /// Whether the disk has not answered for long.
+    /// Whether the disk has been unresponsive for a long time.
     case stalled(Bool)
-    /// These are to be the members from now on. Nothing happens unless this node leads and may change them.
+    /// Propose this configuration. Ignored unless this node is the leader and the change is allowed.
     case changeMembers(Configuration)
-    /// The node has its vote: see ``Consensus/Event/entitled``.
+    /// The node may vote: see ``Consensus/Event/becameEligible``.
     case entitled
-    /// This leader's line can't carry what is written.
+    /// The leader's network link can't keep up with the write rate.
     case overtaken
     /// A peer knows this entry to be committed: see ``Consensus/Event/committedElsewhere(_:)``.
     case committedElsewhere(LogPosition)
-    /// A peer knows that the node has forgotten something: see ``Consensus/Event/forgetful(_:)``.
+    /// A peer has shown that the node lost state: see ``Consensus/Event/stateLost(_:)``.
     case forgetful(NodeID)
-    /// A peer says that this node belongs to the cluster no more: nobody waits here for anything.
+    /// A peer reports that this node was removed from the cluster, so all pending requests fail.
     case removed(by: NodeID)
     /// The node must not lead any more: see ``Consensus/Event/outOfService``.
     case outOfService
 }
 
-/// What a ``Replica`` asks of its owner, to be carried out in the order given.
+/// An action that a ``Replica`` requests from its caller. Effects must be performed in order.
 public enum ReplicaEffect: Sendable {
-    /// Make it durable, report ``ReplicaEvent/persisted(sequence:)``, then send what it carries.
+    /// Make the write durable, report ``ReplicaEvent/persisted(sequence:)``, then send its messages.
     case persist(Persist)
     /// Send to a peer; it may be lost.
     case send(PeerMessage, to: NodeID)
     /// Read entries back from the log on disk and send them as an append.
     case readLog(Replicate)
-    /// The write took effect, or was refused by the store, as the outcome says.
+    /// The write was applied. The outcome says whether the store accepted it.
     case answered(token: UInt64, RequestID, Outcome)
-    /// The write was not carried out, or it is not known whether it will be.
+    /// The write was not applied, or its outcome is unknown.
     case refused(token: UInt64, RequestID, WriteRefusal)
-    /// A request that was answered with an outcome that waits has come to its end. Told on every node.
+    /// A request whose first outcome was to wait has completed. Emitted on every node.
     case settled(RequestID, Outcome)
-    /// The thing with this row changed: whoever waits for it may look again.
+    /// The resource with this row changed, so its waiters should check again.
     case changed(RowKey)
-    /// A command moved a lease, or somebody who wants to hold something, from one state to another.
+    /// A command changed the state of a lease or of a lock request.
     case stepped(CoordinationStep)
-    /// A snapshot took the place of the state: whoever waits for something in it must look again.
+    /// A snapshot replaced the state, so all waiters must check again.
     case replaced
-    /// The read may be answered from the keyspace now.
+    /// The read may be served from the keyspace now.
     case readable(token: UInt64)
-    /// The read can't be answered in time.
+    /// The read can't be served in time.
     case readRefused(token: UInt64, ReadRefusal)
     /// Write a checkpoint of this frozen keyspace.
     indirect case checkpoint(Keyspace, SnapshotReference)
-    /// The state at the index that ``Replica/freeze(at:into:)`` named.
+    /// The state at the index passed to ``Replica/freeze(at:into:)``.
     indirect case frozen(Keyspace)
-    /// Get this snapshot from that node.
+    /// Fetch this snapshot from that node.
     case fetchSnapshot(SnapshotReference, from: NodeID)
-    /// A request says something to all nodes, each of which delivers it in the order of the log.
+    /// A broadcast to all nodes, each of which delivers it in log order.
     case announced(RequestID, Announcement)
-    /// A logged message is in no inbox any more.
+    /// A logged message is no longer in any inbox.
     case messageEnded(UInt64, wasTaken: Bool)
-    /// A note for this node's inbox.
+    /// A message for this node's inbox.
     case deliver(Note)
-    /// A write with a trace came from that node, and was refused if there is a reason. For the log lines.
+    /// A traced write was forwarded by that node, and rejected if there is a reason. Used for logging.
     case traced(RequestID, TraceContext, from: NodeID, ForwardRefusal.Reason?)
-    /// A transfer of leadership is over.
+    /// A leadership transfer has ended.
     case transferEnded(target: NodeID?, TransferOutcome)
     /// The role or the leader changed.
     case transition(Transition)
 }
 
-/// Why a write has no outcome.
+/// The reason why a write has no outcome.
 public enum WriteRefusal: Sendable, Equatable {
     /// No leader is known; not applied.
     case noLeader
-    /// This node does not lead, and the client wants no other; not applied.
+    /// This node is not the leader, and the client disabled forwarding; not applied.
     case notLeader
-    /// Too much is waiting; not applied.
+    /// Too many writes are pending; not applied.
     case overloaded
-    /// There is no room for it, on disk or in memory; not applied.
+    /// Disk space or memory is exhausted; not applied.
     case storageFull
     /// It was proposed, and whether it will be committed is not known.
     case unknown
@@ -157,12 +158,12 @@ public enum WriteRefusal: Sendable, Equatable {
     public var isDefinite: Bool { self != .unknown }
 }
 
-/// Why a linearizable read has no answer.
+/// The reason why a linearizable read failed.
 public enum ReadRefusal: Sendable, Equatable {
     /// No leader is known.
     case noLeader
     /// The leader could not reach a quorum in time.
     case noQuorum
-    /// Too many reads wait.
+    /// Too many reads are pending.
     case overloaded
 }

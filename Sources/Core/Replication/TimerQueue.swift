@@ -1,32 +1,32 @@
 public import Primitives
 
-/// The running timers of the replicated state by this node's monotonic clock.
+/// The running timers of the replicated state, by this node's monotonic clock.
 ///
-/// Every replica keeps them, so that whoever becomes the leader knows how long each has run here. Since a
-/// timer is armed when its entry is applied, which is never before the request for it was sent, no queue is
-/// ever ahead of what the client may count on.
+/// Every replica tracks them, so that a new leader knows how long each has run. A timer is armed when its
+/// entry is applied, which is after the client sent the request, so it never expires earlier than the client
+/// expects.
 public struct TimerQueue: Sendable {
     private struct Running: Sendable {
         var deadline: Instant
         var duration: Instant.Span
-        /// When it is next worth recording how much is left.
+        /// When to record the remaining time next.
         var noteAt: Instant
     }
 
-    /// Never iterated, so that no order of hashing reaches an effect.
+    /// Never iterated, so that hash order can't influence effects.
     private var running: [UInt64: Running] = [:]
-    /// When timers are due. An entry counts only if it tells its timer's deadline.
+    /// The timers' deadlines. An entry is stale unless it equals its timer's deadline.
     private var due = Agenda<UInt64>()
-    /// When what is left of timers is to be recorded; as above.
+    /// When to record the timers' remaining times, with stale entries as in `due`.
     private var notes = Agenda<UInt64>()
 
-    /// No timer runs.
+    /// Creates an empty queue.
     public init() {}
 
-    /// How many timers run.
+    /// The number of running timers.
     var count: Int { running.count }
 
-    /// How many entries stand for them, outdated ones included.
+    /// The number of heap entries, including stale ones.
     var entryCount: Int { due.count + notes.count }
 
     /// When the first timer is due.
@@ -35,13 +35,13 @@ public struct TimerQueue: Sendable {
         return due.first?.at ?? .never
     }
 
-    /// When something is next to be recorded.
+    /// Returns when a remaining time is next due to be recorded.
     mutating func nextNote() -> Instant {
         while let first = notes.first, running[first.id]?.noteAt != first.at { notes.removeFirst() }
         return notes.first?.at ?? .never
     }
 
-    /// A timer of `duration` in all runs out at `deadline`.
+    /// Starts a timer that expires at `deadline`. `duration` is its full length.
     mutating func arm(_ number: UInt64, at deadline: Instant, duration: Instant.Span, now: Instant) {
         let noteAt = now + Self.step(of: duration)
         running[number] = Running(deadline: deadline, duration: duration, noteAt: noteAt)
@@ -49,14 +49,14 @@ public struct TimerQueue: Sendable {
         if noteAt < deadline { notes.insert(number, at: noteAt) }
     }
 
-    /// A timer does not run any more.
+    /// Cancels a timer.
     mutating func disarm(_ number: UInt64) {
         running[number] = nil
-        // What was prolonged or ended early leaves entries behind.
+        // Extended and cancelled timers leave stale entries.
         if entryCount > 4 * running.count + 1_024 { rebuild() }
     }
 
-    /// Brings a timer's deadline forward, and never puts it off.
+    /// Moves a timer's deadline earlier, but never later.
     mutating func shorten(_ number: UInt64, to deadline: Instant) {
         guard var timer = running[number], deadline < timer.deadline else { return }
         timer.deadline = deadline
@@ -64,17 +64,17 @@ public struct TimerQueue: Sendable {
         due.insert(number, at: deadline)
     }
 
-    /// Puts a timer's deadline off.
+    /// Moves a timer's deadline later.
     mutating func postpone(_ number: UInt64, to deadline: Instant) {
         guard running[number] != nil else { return }
         running[number]?.deadline = deadline
         due.insert(number, at: deadline)
     }
 
-    /// When a timer runs out here; nil if it does not run.
+    /// Returns a timer's deadline on this node, or nil if it is not running.
     public func deadline(of number: UInt64) -> Instant? { running[number]?.deadline }
 
-    /// At most `limit` timers that are due. Each is due again at `retryAt` unless it was disarmed by then.
+    /// Returns up to `limit` due timers. Each is due again at `retryAt` unless it is disarmed first.
     mutating func takeDue(at now: Instant, limit: Int, retryAt: Instant) -> [UInt64] {
         var numbers: [UInt64] = []
         while numbers.count < limit, nextDue() <= now, let first = due.first {
@@ -86,7 +86,7 @@ public struct TimerQueue: Sendable {
         return numbers
     }
 
-    /// At most `limit` timers of which it is time to record how much is left.
+    /// Returns up to `limit` timers whose remaining time should be recorded now.
     mutating func takeNotes(at now: Instant, limit: Int) -> [(number: UInt64, left: Instant.Span)] {
         var left: [(UInt64, Instant.Span)] = []
         while left.count < limit, nextNote() <= now, let first = notes.first {
@@ -112,8 +112,8 @@ public struct TimerQueue: Sendable {
         }
     }
 
-    /// After how long it is worth recording what is left of a timer: so much may be added to it by a leader
-    /// that was restarted since. What is renewed in time is recorded once or twice between renewals.
+    /// Returns the interval for recording a timer's remaining time, which bounds how much a restarted leader
+    /// may extend it. A timer that is renewed on time is recorded once or twice between renewals.
     private static func step(of duration: Instant.Span) -> Instant.Span {
         let fifth = Instant.Span.milliseconds(Int(duration.milliseconds / 5))
         return min(max(fifth, .seconds(1)), .seconds(60))

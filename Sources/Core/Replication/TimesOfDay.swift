@@ -1,19 +1,19 @@
 import Primitives
 
-/// Timers that stand for times of day, as that of a task that may be claimed from noon on.
+/// Timers for absolute wall-clock times, such as a task that may be claimed from noon on.
 ///
-/// How long it is until then was told by the clock that the log went by when the timer was armed. That may
-/// have been wrong, and nobody measures while all nodes are down. So the leader goes by its clock.
+/// The delay was computed from the log's time when the timer was armed. That time may have been wrong, and no
+/// time is measured while all nodes are down, so the leader checks its own wall clock.
 struct TimesOfDay: Sendable {
     private struct Date {
         var time: WallTime
-        /// Whether somebody asked for that time. Of what was restored that is not known: it may have been a
-        /// delay, whose end is no reason to wait for longer than it lasts.
+        /// Whether a client requested this exact time. After a restore that is unknown: it may have been a
+        /// relative delay, which must not be extended.
         var isExact: Bool
     }
 
     private var dates: [UInt64: Date] = [:]
-    /// By milliseconds since 1970. An entry counts only if it tells its timer's time.
+    /// Ordered by milliseconds since 1970. An entry is stale unless it equals its timer's time.
     private var agenda = Agenda<UInt64>()
 
     private static func place(_ time: WallTime) -> Instant {
@@ -28,14 +28,14 @@ struct TimesOfDay: Sendable {
     mutating func remove(_ number: UInt64) {
         dates[number] = nil
         dropOutdated()
-        // What was called off long before its time leaves entries behind.
+        // Timers cancelled long before their time leave stale entries.
         guard agenda.count > 4 * dates.count + 1_024 else { return }
         let entries = agenda.entries
         agenda = Agenda<UInt64>()
         for entry in entries where isCurrent(entry) { agenda.insert(entry.id, at: entry.at) }
     }
 
-    /// The timers whose time has come, each told once.
+    /// Returns the timers that are due, each only once.
     mutating func takeDue(at wall: WallTime) -> [UInt64] {
         var numbers: [UInt64] = []
         while let first = agenda.first, first.at <= Self.place(wall) {
@@ -46,14 +46,14 @@ struct TimesOfDay: Sendable {
         return numbers
     }
 
-    /// How long a timer must wait that would have run out by now; nil if it need not.
+    /// Returns how much longer an expired timer must wait for its wall-clock time, or nil if it need not.
     func wait(of number: UInt64, at wall: WallTime) -> Instant.Span? {
         guard let date = dates[number], date.isExact, date.time > wall else { return nil }
         return .milliseconds(Int(date.time.milliseconds - wall.milliseconds))
     }
 
-    /// After how long it is to be looked whether a time has come: soon, since a clock may be set. Nil if
-    /// there is none to come.
+    /// Returns the delay until the next check, or nil if there are no timers. It is at most a second, because
+    /// the clock may be set.
     func nextWait(at wall: WallTime) -> Instant.Span? {
         agenda.first.map { min(max($0.at - Self.place(wall), .zero), .seconds(1)) }
     }

@@ -1,4 +1,4 @@
-// What was appended since the last sync, in the very bytes that will be written.
+// The records appended since the last sync, encoded as they will be written.
 
 import Consensus
 import Primitives
@@ -10,21 +10,21 @@ struct Batch {
     let capacity: Int
     /// The end of the log when the segment was begun.
     let base: LogPosition
-    /// Whether the segment has no file yet; then `bytes` starts with its header.
+    /// Whether the segment has no file yet, in which case `bytes` starts with its header.
     private(set) var isNew: Bool
-    /// Where `bytes` belong in the file; all below is durable.
+    /// The file offset of `bytes`. Everything before it is durable.
     private(set) var offset: Int
     /// The checksum of the last record.
     private(set) var chain: UInt32
     private(set) var bytes: [UInt8] = []
     private let seed: UInt32
     private let group: UInt64
-    /// The place in `bytes` of the last record, as long as another may follow it directly.
+    /// The offset in `bytes` of the last record, until the batch is closed.
     private var last: Int?
 
     private static let zeros = [UInt8](repeating: 0, count: 8)
 
-    /// Goes on in a segment that is on disk up to `offset`, a multiple of 512.
+    /// Continues a segment that is on disk up to `offset`, a multiple of 512.
     init(
         sequence: UInt64, capacity: Int, base: LogPosition, identity: FolderIdentity, offset: Int,
         chain: UInt32
@@ -54,7 +54,7 @@ struct Batch {
 
     /// Where the next record will start in the file.
     var end: Int { offset + bytes.count }
-    /// How much more fits.
+    /// The number of bytes left in the segment.
     var room: Int { capacity - end }
 
     mutating func append(entry: Entry) {
@@ -95,7 +95,7 @@ struct Batch {
         chain = checked
     }
 
-    /// Marks the last record as the last of its batch and fills the sector. Harmless to repeat.
+    /// Marks the last record as the end of its batch and pads the sector. Idempotent.
     mutating func close() {
         guard let place = last else { return }
         last = nil
@@ -106,7 +106,7 @@ struct Batch {
         bytes.append(contentsOf: repeatElement(0, count: padding))
     }
 
-    /// The bytes are durable: the next batch follows them.
+    /// Records that the bytes are durable, so that the next batch follows them.
     mutating func becameDurable() {
         precondition(last == nil)
         isNew = false

@@ -1,33 +1,33 @@
-// The files of checkpoints: written aside, synced, renamed; so that a file with a checkpoint's name is a
-// whole one. What is in them is the store's affair, and has its own checksums.
+// Checkpoint files are written under a temporary name, synced and renamed, so that a file with a checkpoint's
+// name is always complete. The store defines their contents and checksums.
 
 public import Consensus
 import Primitives
 
-/// A whole checkpoint that is on disk.
+/// A complete checkpoint on disk.
 public struct Checkpoint: Sendable, Hashable {
     /// The last entry it covers.
     public let position: LogPosition
     /// The file's length.
     public let bytes: Int
 
-    /// Makes the description with these parts.
+    /// Creates a checkpoint description.
     public init(position: LogPosition, bytes: Int) {
         self.position = position
         self.bytes = bytes
     }
 }
 
-/// The checkpoints of one group in a folder of their own.
+/// The checkpoints of one group, in their own directory.
 public struct CheckpointStore<D: Disk> {
-    /// The folder.
+    /// The path of the directory.
     public let directory: String
-    /// How many are kept.
+    /// The number of checkpoints retained.
     public let kept: Int
 
     let disk: D
 
-    /// Looks after the checkpoints in `directory`, which must be there.
+    /// Creates a store for `directory`, which must exist.
     public init(disk: D, directory: String, keeping kept: Int = 2) {
         precondition(kept >= 1)
         self.disk = disk
@@ -35,9 +35,9 @@ public struct CheckpointStore<D: Disk> {
         self.kept = kept
     }
 
-    /// Removes what a crash left in the making, and makes the names of the rest durable: a process that was
-    /// killed may have renamed a checkpoint and not synced the folder, and nothing may be built on a name
-    /// that a power failure takes back. Only when nothing is being written.
+    /// Removes temporary files left by a crash and syncs the directory. A killed process may have renamed a
+    /// checkpoint without that sync, and a power failure could still undo the rename. Call it only when
+    /// nothing is being written.
     public func removeLeftovers() throws(DiskError) {
         for name in try disk.list(directory).sorted() where name.hasSuffix(".tmp") {
             try disk.remove(directory + "/" + name)
@@ -45,12 +45,12 @@ public struct CheckpointStore<D: Disk> {
         try disk.syncDirectory(directory)
     }
 
-    /// Removes all that is there: the folder is nobody's yet.
+    /// Removes all checkpoints. Only for a data directory that has no identity yet.
     public func removeAll() throws(DiskError) {
         for checkpoint in try list() { try remove(checkpoint.position) }
     }
 
-    /// The checkpoints that are there, newest first.
+    /// Returns the checkpoints, newest first.
     public func list() throws(DiskError) -> [Checkpoint] {
         let positions = try disk.list(directory).compactMap { checkpointPosition(inName: $0) }
         var found: [Checkpoint] = []
@@ -62,9 +62,8 @@ public struct CheckpointStore<D: Disk> {
         return found
     }
 
-    /// Begins a checkpoint of everything up to `position`, made by this node or fetched from another. There
-    /// may be one writer of each kind at a time; a later one with the same origin takes the place of one that
-    /// was not finished.
+    /// Starts a checkpoint of everything up to `position`, created locally or fetched from a peer. There is
+    /// one writer per origin at a time: a new one replaces an unfinished one.
     public func write(_ position: LogPosition, from origin: CheckpointOrigin) throws(DiskError)
         -> CheckpointWriter<D>
     {
@@ -87,15 +86,15 @@ public struct CheckpointStore<D: Disk> {
         }
     }
 
-    /// Removes all but the newest ones. Cut the log no higher than the older of those that stay, so that the
-    /// newer one may turn out damaged.
+    /// Removes all but the newest checkpoints. Compact the log only up to the oldest retained one, in case a
+    /// newer one is corrupt.
     public func prune() throws(DiskError) {
         let surplus = try list().dropFirst(kept)
         for checkpoint in surplus { try disk.remove(path(checkpoint.position)) }
         if !surplus.isEmpty { try disk.syncDirectory(directory) }
     }
 
-    /// Removes one checkpoint, which was found damaged.
+    /// Removes a corrupt checkpoint.
     public func remove(_ position: LogPosition) throws(DiskError) {
         try disk.remove(path(position))
         try disk.syncDirectory(directory)
@@ -109,7 +108,7 @@ public struct CheckpointStore<D: Disk> {
 
 extension CheckpointStore: Sendable where D: Sendable {}
 
-/// Where a checkpoint comes from; each kind has its own unfinished file.
+/// The source of a checkpoint. Each has its own temporary file.
 public enum CheckpointOrigin: String, Sendable {
     /// This node's own state.
     case own
@@ -117,15 +116,15 @@ public enum CheckpointOrigin: String, Sendable {
     case fetched
 }
 
-/// A checkpoint in the making. Without ``finish()`` it never becomes one.
+/// Writes a checkpoint, which exists only after ``finish()``.
 public struct CheckpointWriter<D: Disk>: ~Copyable {
-    /// How much is written before the disk is given something to do: so that the last sync has little left,
-    /// and the log's own syncs don't have to wait behind a flood.
+    /// The bytes written between two writebacks. This keeps the final sync short, and keeps the log's syncs
+    /// from queueing behind a large one.
     public static var syncBytes: Int { 512 << 10 }
 
     /// The last entry it covers.
     public let position: LogPosition
-    /// How many bytes were appended.
+    /// The number of bytes appended.
     public private(set) var bytes = 0
 
     private let disk: D
@@ -148,13 +147,13 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
         if isOpen { disk.close(file) }
     }
 
-    /// Adds to the end. After an error the writer only throws that error again.
+    /// Appends a chunk. After an error, every call throws that error again.
     public mutating func append(_ chunk: [UInt8]) throws(DiskError) {
         try attempt(chunk)
     }
 
-    /// Makes it durable and gives it its name. An error other than for want of space leaves it unknown
-    /// whether the checkpoint is there: the process should end. A failed writer can only be abandoned.
+    /// Syncs the file and renames it into place. After any error other than a full disk, it is unknown
+    /// whether the checkpoint exists, and the process should exit. A failed writer can only be abandoned.
     public mutating func finish() throws(DiskError) -> Checkpoint {
         try attempt(nil)
         return Checkpoint(position: position, bytes: bytes)
@@ -190,7 +189,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
         }
     }
 
-    /// Gives it up, and its space.
+    /// Discards the checkpoint and frees its space.
     public mutating func abandon() throws(DiskError) {
         guard isOpen else { return }
         isOpen = false
@@ -201,7 +200,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
 
 /// An open checkpoint.
 public struct CheckpointReader<D: Disk>: ~Copyable {
-    /// What is read.
+    /// The checkpoint being read.
     public let checkpoint: Checkpoint
 
     private let disk: D

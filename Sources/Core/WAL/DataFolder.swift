@@ -1,22 +1,22 @@
-// The folder that holds all a node must not forget, and the proof that it is this node's.
+// The directory that holds a node's durable state and identifies its owner.
 
 public import Primitives
 
-/// Why a data folder can't be used.
+/// The reason why a data directory can't be used.
 public enum DataFolderError: Error, Sendable, Equatable {
     /// Another process uses it.
     case inUse(path: String)
     /// It belongs to another node, cluster or group.
     case foreign(path: String, reason: String)
-    /// The identity file is not what was written.
+    /// The identity file is corrupt.
     case damaged(file: String, reason: String)
-    /// There is a log, but no identity file that says whose.
+    /// There is a log but no identity file.
     case unidentified(path: String)
-    /// The cluster has agreed on forms that this build can't read.
+    /// The cluster has agreed on a format level that this build can't read.
     case tooNew(path: String, level: FormatLevel)
     /// The disk failed.
     case disk(DiskError)
-    /// The first segment of the log could not be made.
+    /// The first segment of the log could not be created.
     case log(WALError)
 }
 
@@ -25,43 +25,43 @@ extension DataFolderError: CustomStringConvertible {
     public var description: String {
         switch self {
         case .inUse(let path):
-            "the data folder \(path) is in use by another process; two nodes must never share one"
+            "the data directory \(path) is in use by another process; two nodes must never share one"
         case .foreign(let path, let reason):
-            "the data folder \(path) belongs to someone else: \(reason); give each node a folder of its own, "
-                + "and never start a node on a copy of another's"
+            "the data directory \(path) belongs to another node: \(reason); give each node its own "
+                + "directory, and never start a node on a copy of another's"
         case .damaged(let file, let reason):
             "\(file) is damaged: \(reason)"
         case .unidentified(let path):
-            "the data folder \(path) holds a log but no identity file"
+            "the data directory \(path) holds a log but no identity file"
         case .tooNew(let path, let level):
-            "the cluster has agreed on level \(level) of its formats, and this release reads them up to "
-                + "\(FormatLevel.newest): start a later release with the data folder \(path)"
-        case .disk(let error): "the data folder can't be used: \(error)"
-        case .log(let error): "the data folder can't be set up: \(error)"
+            "the cluster uses format level \(level), but this release supports only up to "
+                + "\(FormatLevel.newest); start a later release with the data directory \(path)"
+        case .disk(let error): "the data directory can't be used: \(error)"
+        case .log(let error): "the data directory can't be set up: \(error)"
         }
     }
 }
 
-/// A node's data folder: `identity`, `lock`, and the folders `log` and `checkpoints`.
+/// A node's data directory: the files `identity` and `lock`, and the directories `log` and `checkpoints`.
 ///
-/// Holds the lock for as long as it exists.
+/// The directory stays locked for as long as this value exists.
 public struct DataFolder<D: Disk>: ~Copyable {
-    /// The folder's path.
+    /// The directory's path.
     public let path: String
-    /// Whose folder it is; nil until ``initialise(as:limits:)``.
+    /// The directory's owner; nil until ``initialise(as:limits:)``.
     public private(set) var identity: FolderIdentity?
-    /// The highest level of forms that the log and the checkpoints may hold.
+    /// The highest format level that the log and the checkpoints may contain.
     public private(set) var level: FormatLevel
 
     private let disk: D
     private let lock: FolderLock<D>
 
-    /// The folder of the log.
+    /// The path of the log directory.
     public var logDirectory: String { path + "/log" }
-    /// The folder of checkpoints.
+    /// The path of the checkpoint directory.
     public var checkpointDirectory: String { path + "/checkpoints" }
 
-    /// Makes the folder if there is none, locks it and reads who it belongs to.
+    /// Creates the directory if needed, locks it and reads its identity.
     public init(disk: D, path: String) throws(DataFolderError) {
         let lock: FolderLock<D>
         do {
@@ -76,9 +76,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
         }
         let level = known?.level ?? .first
         guard level <= .newest else { throw .tooNew(path: path, level: level) }
-        // A process that was killed may have given the file its name and not synced the folder. If a power
-        // failure took the name back later, the log would pass for the leftover of an unfinished attempt, and
-        // be removed.
+        // A killed process may have renamed the file without syncing the directory. If a power failure later
+        // undid the rename, the log would be removed as the leftover of an unfinished initialization.
         if known != nil { try Self.makeNamesDurable(in: path, on: disk) }
         self.disk = disk
         self.path = path
@@ -87,7 +86,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
         self.level = level
     }
 
-    /// Whose folder it is, nil if it is nobody's yet. It may be open, and stays as it is.
+    /// Returns the directory's identity, or nil if it has none. This is read-only and works while the
+    /// directory is locked.
     public static func owner(of path: String, on disk: D) throws(DataFolderError) -> FolderIdentity? {
         let file = path + "/identity"
         return try contents(of: file, on: disk).map { text throws(DataFolderError) in
@@ -103,14 +103,14 @@ public struct DataFolder<D: Disk>: ~Copyable {
         }
     }
 
-    /// Refuses the folder if it belongs to another node. What isn't known yet (nil) is not compared.
+    /// Throws if the directory belongs to another node. Nil arguments are not compared.
     public func verify(
         cluster: ClusterID?, node: NodeID?, nodeName: String?, group: GroupID = .first
     ) throws(DataFolderError) {
         if isPlanted(.takesForeignFolder) { return }
         guard let identity else { return }
         func refuse(_ what: String, _ found: String, _ wanted: String) -> DataFolderError {
-            .foreign(path: path, reason: "it is of \(what) \(found), and this is \(wanted)")
+            .foreign(path: path, reason: "it was created for \(what) \(found), not \(wanted)")
         }
         if let cluster, cluster != identity.cluster {
             throw refuse("cluster", "\(identity.cluster)", "\(cluster)")
@@ -120,21 +120,22 @@ public struct DataFolder<D: Disk>: ~Copyable {
         if group != identity.group { throw refuse("group", "\(identity.group)", "\(group)") }
     }
 
-    /// Gives a fresh folder its identity, once and for all, and an empty log. A crash in between leaves it
-    /// fresh.
+    /// Gives a new directory its permanent identity and an empty log. A crash part-way leaves it
+    /// uninitialised.
     public mutating func initialise(
         as identity: FolderIdentity, limits: Limits = Limits()
     ) throws(DataFolderError) {
         if let present = self.identity {
-            throw .foreign(path: path, reason: "it is of node \(present.nodeName) already")
+            throw .foreign(path: path, reason: "it already belongs to node \(present.nodeName)")
         }
         guard IdentityText.isValid(name: identity.nodeName) else {
-            throw .damaged(file: path + "/identity", reason: "a node's name is one line of 1 to 255 bytes")
+            throw .damaged(
+                file: path + "/identity", reason: "a node's name must be one line of 1 to 255 bytes")
         }
         let stale = try attempt { () throws(DiskError) in try prepareForIdentity() }
         guard let stale else { throw .unidentified(path: path) }
         try attempt { () throws(DiskError) in
-            // From here to the renaming, whatever the log's folder holds is of no worth.
+            // From here until the rename, the log directory's contents count as leftovers.
             try Self.write(IdentityText.render(identity), to: draft, on: disk)
             try disk.syncDirectory(path)
             for name in stale { try disk.remove(logDirectory + "/" + name) }
@@ -152,8 +153,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
         self.identity = identity
     }
 
-    /// Writes down that the log and the checkpoints may hold forms of this level from now on. The folder may
-    /// be open, and stays as it is if this fails.
+    /// Records that the log and the checkpoints may contain formats of this level. The directory may be open,
+    /// and is unchanged if this fails.
     public static func raise(
         to level: FormatLevel, in path: String, on disk: D
     ) throws(DataFolderError) {
@@ -174,7 +175,7 @@ public struct DataFolder<D: Disk>: ~Copyable {
     /// Turns a directory whose log is empty back into an uninitialised one. It must not be open.
     public static func disown(_ path: String, on disk: D) throws(DataFolderError) {
         do throws(DiskError) {
-            // Beside the draft of an identity, the log counts as a leftover.
+            // While the temporary identity file exists, the log counts as a leftover.
             try disk.rename(path + "/identity", to: path + "/identity.tmp")
             try disk.syncDirectory(path)
         } catch {
@@ -184,8 +185,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
 
     private var draft: String { path + "/identity.tmp" }
 
-    /// Makes the folders; returns what an unfinished attempt left in the log's, or nil if a log there is no
-    /// leftover.
+    /// Creates the subdirectories. Returns the log files left by an unfinished attempt, or nil if there is a
+    /// real log.
     private func prepareForIdentity() throws(DiskError) -> [String]? {
         try syncParent()
         try disk.createDirectory(logDirectory)
@@ -196,8 +197,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
         return names.filter { name in [".log", ".tmp", ".spare"].contains { name.hasSuffix($0) } }
     }
 
-    /// Makes the folder itself durable, unless it is in one that this process may not look into: then someone
-    /// else made it.
+    /// Makes the directory itself durable. If this process can't read the parent, it did not create the
+    /// directory, so no sync is needed.
     private func syncParent() throws(DiskError) {
         let name = path.lastIndex(of: "/")
         let parent = name.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
@@ -237,7 +238,8 @@ public struct DataFolder<D: Disk>: ~Copyable {
     }
 }
 
-/// Keeps other processes out until it is gone. A class, because the folder that has one may be taken apart.
+/// Holds the directory's lock until it is deallocated. A class, because the struct that owns it may be
+/// partially consumed.
 private final class FolderLock<D: Disk> {
     private let file: DiskFile
     private let disk: D

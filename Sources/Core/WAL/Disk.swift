@@ -1,83 +1,81 @@
-// The door to the file system: everything the log, the checkpoints and the data folder do to files goes
-// through it, so that tests and the simulator can lose, tear and refuse what a real disk loses, tears and
-// refuses.
+// The file system interface used by the log, the checkpoints and the data directory, so that tests and the
+// simulator can inject lost writes, torn writes and errors.
 
 /// An open file of a ``Disk``.
 public struct DiskFile: Sendable, Equatable {
-    /// What the disk knows the file by; a file descriptor, on a real one.
+    /// The handle: a file descriptor on a real disk.
     public let number: Int32
     /// The name it was opened under, for error messages.
     public let path: String
 
-    /// Makes the handle with this number.
+    /// Creates a handle.
     public init(number: Int32, path: String) {
         self.number = number
         self.path = path
     }
 }
 
-/// Files and folders by path. Calls block. What was written is only certain to outlive a crash after
-/// ``sync(_:)``, what was created, renamed or removed only after ``syncDirectory(_:)`` of its folder.
+/// Blocking access to files and directories. Written data survives a crash only after ``sync(_:)``. A
+/// creation, rename or removal survives only after ``syncDirectory(_:)`` of its directory.
 public protocol Disk {
-    /// Creates an empty file or empties the one that is there, for reading and writing.
+    /// Creates or truncates a file and opens it for reading and writing.
     func create(_ path: String) throws(DiskError) -> DiskFile
-    /// Opens a file that is there, for reading and writing.
+    /// Opens an existing file for reading and writing.
     func open(_ path: String) throws(DiskError) -> DiskFile
-    /// Gives the handle back. Says nothing about durability.
+    /// Closes a file without syncing it.
     func close(_ file: DiskFile)
     /// The file's length in bytes.
     func size(of file: DiskFile) throws(DiskError) -> Int
-    /// Fills `buffer` from `offset` on and returns how many bytes it got: fewer than it holds only at the
-    /// file's end.
+    /// Fills `buffer` from `offset` and returns the number of bytes read, which is short only at the end of
+    /// the file.
     func read(_ file: DiskFile, at offset: Int, into buffer: inout [UInt8]) throws(DiskError) -> Int
     /// Writes all of `bytes` at `offset`. If it throws, any part may have been written.
     func write(_ bytes: [UInt8], to file: DiskFile, at offset: Int) throws(DiskError)
     /// Makes the file `count` bytes long and reserves the space for it, as far as the file system can.
     func allocate(_ file: DiskFile, count: Int) throws(DiskError)
-    /// Makes what was written to the file durable, and its length. After a failure nothing is known, and a
-    /// second attempt would only seem to succeed (Rebello et al., "Can Applications Recover from fsync
-    /// Failures?", 2020).
+    /// Makes the file's data and length durable. After a failure its state is unknown, and a retry would
+    /// falsely succeed (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     func sync(_ file: DiskFile) throws(DiskError)
-    /// Begins to write what is cached of the file, and waits for what was begun before: so that little is
-    /// left for ``sync(_:)``, and others' syncs don't wait for a flood.
+    /// Starts writing back the file's dirty pages and waits for the previous writeback, so that ``sync(_:)``
+    /// has little left and other syncs don't queue behind it.
     func push(_ file: DiskFile) throws(DiskError)
-    /// Like ``sync(_:)``, and forgets cached pages, so that the next reads tell what the disk really holds.
+    /// Syncs the file and drops its cached pages, so that later reads return what is really on disk.
     func settle(_ file: DiskFile) throws(DiskError)
-    /// Makes creations, renamings and removals in a folder durable.
+    /// Makes creations, renames and removals in a directory durable.
     func syncDirectory(_ path: String) throws(DiskError)
-    /// Renames a file within its folder; replaces the one that has the new name, in one step.
+    /// Renames a file within its directory, atomically replacing any file with the new name.
     func rename(_ path: String, to newPath: String) throws(DiskError)
     /// Removes a file.
     func remove(_ path: String) throws(DiskError)
-    /// The names in a folder, in no particular order, without `.` and `..`.
+    /// Returns the names in a directory, in no particular order, without `.` and `..`.
     func list(_ directory: String) throws(DiskError) -> [String]
-    /// Makes a folder; does nothing if it is there.
+    /// Creates a directory unless it exists.
     func createDirectory(_ path: String) throws(DiskError)
-    /// Opens or creates a file and locks it for this process alone until it is closed; throws code
-    /// ``DiskError/wouldBlock`` if another has it.
+    /// Opens or creates a file and locks it exclusively until it is closed. Throws code
+    /// ``DiskError/wouldBlock`` if another process holds the lock.
     func lock(_ path: String) throws(DiskError) -> DiskFile
 }
 
 extension Disk {
-    /// Syncs: that does it, too.
+    /// The default implementation syncs the file.
     public func push(_ file: DiskFile) throws(DiskError) { try sync(file) }
 }
 
 /// A call to a ``Disk`` that failed.
 public struct DiskError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What was attempted.
+    /// The kinds of disk operations.
     public enum Operation: String, Sendable {
-        /// Creating a file or folder.
+        /// Creating a file or directory.
         case create
         /// Opening a file.
         case open
-        /// Reading, listing or asking for the size.
+        /// Reading, listing or getting the size.
         case read
         /// Writing.
         case write
         /// Reserving space.
         case allocate
-        /// Making a file or folder durable.
+        /// Making a file or directory durable.
         case sync
         /// Renaming.
         case rename
@@ -87,14 +85,14 @@ public struct DiskError: Error, Sendable, Equatable, CustomStringConvertible {
         case lock
     }
 
-    /// What was attempted.
+    /// The operation that failed.
     public let operation: Operation
-    /// On which file.
+    /// The path of the file.
     public let path: String
     /// The system's error number (Linux).
     public let code: Int32
 
-    /// Makes the error with these parts.
+    /// Creates an error.
     public init(_ operation: Operation, _ path: String, code: Int32) {
         self.operation = operation
         self.path = path
@@ -114,8 +112,7 @@ public struct DiskError: Error, Sendable, Equatable, CustomStringConvertible {
     /// EDQUOT
     public static let quotaExceeded: Int32 = 122
 
-    /// Whether there was no room, which can change, and the call may be made again: never so of a failed
-    /// sync.
+    /// Whether the disk was full, so that the call may be retried. Never true for a failed sync.
     public var isNoSpace: Bool {
         operation != .sync && (code == Self.noSpaceLeft || code == Self.quotaExceeded)
     }
@@ -124,7 +121,7 @@ public struct DiskError: Error, Sendable, Equatable, CustomStringConvertible {
     public var description: String {
         let names: [Int32: String] = [
             1: "not permitted", 2: "no such file", 5: "input/output error", 11: "locked by another process",
-            13: "permission denied", 17: "already exists", 20: "not a folder", 23: "too many open files",
+            13: "permission denied", 17: "already exists", 20: "not a directory", 23: "too many open files",
             24: "too many open files", 27: "file too large", 28: "no space left", 30: "read-only file system",
             122: "quota exceeded",
         ]

@@ -1,6 +1,6 @@
 public import Primitives
 
-/// Whose files these are: stamped on the data folder and on every segment of the log.
+/// The owner of a data directory, recorded in its identity file and in every log segment.
 public struct FolderIdentity: Sendable, Equatable {
     /// The cluster.
     public var cluster: ClusterID
@@ -9,10 +9,10 @@ public struct FolderIdentity: Sendable, Equatable {
     public var nodeName: String
     /// The consensus group.
     public var group: GroupID
-    /// A random number that clients never learn, so that no payload can pose as a record of the log.
+    /// A random number that clients never see, so that a payload can't be mistaken for a log record.
     public var salt: UInt32
 
-    /// Makes the identity with these parts.
+    /// Creates an identity.
     public init(cluster: ClusterID, node: NodeID, nodeName: String, group: GroupID, salt: UInt32) {
         self.cluster = cluster
         self.node = node

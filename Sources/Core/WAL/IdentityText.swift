@@ -1,8 +1,8 @@
-// The identity file: a few lines that people can read, closed by a checksum that programs can.
+// The identity file: a few human-readable lines followed by a checksum.
 
 import Primitives
 
-/// The text of a data folder's identity file.
+/// Encodes and decodes a data directory's identity file.
 enum IdentityText {
     static let maximumBytes = 1024
 
@@ -10,8 +10,8 @@ enum IdentityText {
         (1...255).contains(name.utf8.count) && name.utf8.allSatisfy { $0 >= 32 && $0 != 127 }
     }
 
-    /// A folder that may hold forms of a higher level than the first has another format: a release that can't
-    /// read them refuses the folder, instead of passing over entries that it does not understand.
+    /// A directory above the first format level uses format 2, so that an older release rejects it instead of
+    /// skipping entries that it does not understand.
     static func render(_ identity: FolderIdentity, level: FormatLevel = .first) -> [UInt8] {
         let format = level == .first ? "format 1" : "format 2\nlevel \(level)"
         let text = """
@@ -28,12 +28,12 @@ enum IdentityText {
         return Array((text + "checksum \(hexadecimal(UInt64(checksum), digits: 8))\n").utf8)
     }
 
-    /// Reads what ``render(_:level:)`` wrote and refuses anything else.
+    /// Parses the output of ``render(_:level:)`` and rejects anything else.
     static func parse(
         _ bytes: [UInt8], file: String
     ) throws(DataFolderError) -> (identity: FolderIdentity, level: FormatLevel) {
         guard bytes.count <= maximumBytes, let text = String(validating: bytes, as: UTF8.self) else {
-            throw .damaged(file: file, reason: "it is not the text that was written")
+            throw .damaged(file: file, reason: "it is too long or not valid text")
         }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         func value(_ line: Int, _ name: String) -> Substring? {
@@ -41,14 +41,14 @@ enum IdentityText {
             return lines[line].dropFirst(name.count + 1)
         }
         guard lines.first == "parley data folder", let format = value(1, "format") else {
-            throw .damaged(file: file, reason: "it is no identity file")
+            throw .damaged(file: file, reason: "it is not an identity file")
         }
         var level = FormatLevel.first
         if format == "2", let number = value(2, "level").flatMap({ UInt16($0) }) {
             level = FormatLevel(number)
             lines.remove(at: 2)
         } else if format != "1" {
-            throw .damaged(file: file, reason: "format \(format) is unknown here")
+            throw .damaged(file: file, reason: "format \(format) is not supported by this release")
         }
         guard let cluster = value(2, "cluster").flatMap({ UInt64($0, radix: 16) }),
             let node = value(3, "node").flatMap({ UInt64($0) }), let name = value(4, "name"),

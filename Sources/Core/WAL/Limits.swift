@@ -1,18 +1,17 @@
-/// Sizes of the log on disk.
+/// The log's size limits.
 public struct Limits: Sendable, Equatable {
     /// The size of a segment file, in bytes: a multiple of 512, at least 4 KiB, at most 1 GiB.
     public var segmentBytes: Int
-    /// How many spare segments are kept when old ones are recycled; the rest are removed.
+    /// The maximum number of recycled segments kept as spares. The rest are removed.
     public var spareSegments: Int
-    /// How many zeros ``WriteAheadLog/prepareSpare()`` writes in one call, in bytes.
+    /// The number of zero bytes that ``WriteAheadLog/prepareSpare()`` writes per call.
     public var spareSliceBytes: Int
-    /// How far apart the places are that are remembered for reading back, in bytes: a read scans at most this
-    /// much.
+    /// The distance in bytes between entries of the sparse index, which bounds how much a read scans.
     public var markSpacing: Int
-    /// How much is read from a file at a time, in bytes.
+    /// The size of one file read, in bytes.
     public var readBytes: Int
 
-    /// Makes limits; the defaults are for production.
+    /// Creates limits. The defaults are for production.
     public init(
         segmentBytes: Int = 64 << 20, spareSegments: Int = 2, spareSliceBytes: Int = 256 << 10,
         markSpacing: Int = 16 << 10, readBytes: Int = 256 << 10

@@ -1,9 +1,9 @@
-// Recovery: what the files in the log's folder say the log is. The rules are in WAL.docc/LogFormat.md.
+// Recovery of the log from its segment files. The rules are in WAL.docc/LogFormat.md.
 
 public import Consensus
 import Primitives
 
-/// What recovery found.
+/// The result of recovery.
 public struct Recovered: Sendable, Equatable {
     /// The newest hard state; zeros if there was none. Its commit index never exceeds the log's last index.
     public var hardState: HardState
@@ -11,10 +11,10 @@ public struct Recovered: Sendable, Equatable {
     public var log: LogTerms
     /// The configurations among the entries, ascending by index.
     public var configurations: [PlacedConfiguration]
-    /// What was cut, repaired or tidied up, for the operator.
+    /// Messages for the operator about truncations, repairs and cleanups.
     public var notes: [String]
-    /// Whether the newest segment's file is shorter than it was made: entries that were acknowledged, and
-    /// votes, may be missing.
+    /// Whether the newest segment's file was truncated, so that acknowledged entries and votes may be
+    /// missing.
     public var isCutShort = false
 }
 
@@ -25,22 +25,22 @@ struct LogOpening<D: Disk> {
     let identity: FolderIdentity
     let limits: Limits
 
-    /// Every name in the folder.
+    /// Every file name in the directory.
     private(set) var names: [String] = []
-    /// The segments that count, oldest first.
+    /// The live segments, oldest first.
     private(set) var segments: [Segment] = []
-    /// Segments that a newer one made void.
+    /// Segments made obsolete by a later reset.
     private(set) var void: [Segment] = []
     private(set) var view = LogView(after: .origin)
     private(set) var configurations: [PlacedConfiguration] = []
     private(set) var notes: [String] = []
-    /// Whether the newest segment's file is shorter than it was made.
+    /// Whether the newest segment's file is shorter than its recorded size.
     private(set) var isCutShort = false
     /// Where the newest segment's records end, and the last one's checksum.
     private(set) var end = 0
     private(set) var chain: UInt32 = 0
-    /// An entry replaced what older segments held that are gone: a cut was interrupted. What the segment
-    /// holds is to be cut, too; the log begins with one of the next segments.
+    /// Whether an entry overwrote entries of removed segments, which means that a compaction was interrupted.
+    /// This segment is then skipped too, and the log begins in a later one.
     private var isCutThrough = false
     private var headers: [(header: SegmentHeader, checksum: UInt32)] = []
 
@@ -64,14 +64,14 @@ struct LogOpening<D: Disk> {
         }
     }
 
-    /// What was found, in the form for the owner.
+    /// The result for the caller.
     var recovered: Recovered {
         Recovered(
             hardState: view.hardState ?? HardState(), log: view.terms, configurations: configurations,
             notes: notes, isCutShort: isCutShort)
     }
 
-    /// Gives all handles back.
+    /// Closes all files.
     func close() {
         for segment in segments + void { disk.close(segment.file) }
     }
@@ -106,7 +106,7 @@ struct LogOpening<D: Disk> {
         }
     }
 
-    /// Sets aside what lies below the newest segment that starts anew, and demands the others without a gap.
+    /// Sets aside the segments before the latest reset, and checks that the others have no gap.
     private mutating func dropVoid() throws(WALError) {
         let first = headers.lastIndex { $0.header.startsAnew } ?? 0
         void = Array(segments[..<first])
@@ -118,7 +118,7 @@ struct LogOpening<D: Disk> {
                 reason: "the segment is missing")
         }
         view = LogView(after: segments[0].base)
-        if first > 0 { notes.append("the log starts anew after \(segments[0].base): older segments removed") }
+        if first > 0 { notes.append("the log restarts after \(segments[0].base): older segments removed") }
     }
 
     private mutating func scan(_ place: Int) throws(WALError) {
@@ -130,7 +130,7 @@ struct LogOpening<D: Disk> {
             view = LogView(after: segment.base)
             view.hardState = hardState
             configurations = []
-            notes.append("an interrupted cut was finished: the log begins after \(segment.base)")
+            notes.append("an interrupted compaction was completed: the log begins after \(segment.base)")
         }
         guard place == 0 || segment.base == view.terms.last else {
             throw corrupt(segment, 0, "it follows \(segment.base), but the log ends at \(view.terms.last)")
@@ -149,14 +149,18 @@ struct LogOpening<D: Disk> {
             var proof = try attempting { () throws(DiskError) in try scanner.proofOfLoss(on: disk) }
             if isPlanted(.takesDamageForTornTail) { proof = nil }
             if let proof {
-                throw corrupt(segment, scanner.offset, "the record at \(proof) says this was durable")
+                throw corrupt(
+                    segment, scanner.offset, "the record at \(proof) shows that this data was durable")
             }
             (end, chain) = (scanner.offset, scanner.chain)
             let isTorn = try attempting { () throws(DiskError) in try scanner.isTorn(on: disk) }
             if isPlanted(.refusesTornTail), isTorn { throw corrupt(segment, scanner.offset, "torn") }
             if isTorn {
                 notes.append(
-                    "the log was cut after \(view.terms.last): what stood there was never acknowledged")
+                    """
+                    the log was truncated after \(view.terms.last): the discarded data was never acknowledged
+                    """
+                )
             }
         } else if scanner.offset != expectedEnd || scanner.chain != headers[place + 1].header.previous {
             throw corrupt(
@@ -202,11 +206,11 @@ struct LogOpening<D: Disk> {
         }
     }
 
-    /// What can only be said of the whole.
+    /// Runs the checks that need the whole log.
     private mutating func conclude() throws(WALError) {
         let last = view.terms.last
         guard !isCutThrough else {
-            throw corrupt(segments[segments.count - 1], end, "the entries before its own are missing")
+            throw corrupt(segments[segments.count - 1], end, "the entries before this segment are missing")
         }
         var state = view.hardState ?? HardState()
         guard state.commit <= last.index else {
@@ -226,7 +230,7 @@ struct LogOpening<D: Disk> {
     }
 }
 
-/// Does something with the disk before there is a log that could become unusable.
+/// Runs a disk operation during opening or creation, converting its error to a ``WALError``.
 func attempting<Result>(_ body: () throws(DiskError) -> Result) throws(WALError) -> Result {
     do {
         return try body()

@@ -1,11 +1,11 @@
-// What is known about the log without reading it: kept the same way while recovering and while appending.
+// The log's in-memory metadata, maintained in the same way during recovery and appends.
 
 import Consensus
 import Primitives
 
-/// Terms of the entries, the hard state, and where on disk the entries are.
+/// The entries' terms, the hard state, and a sparse index of the entries' locations.
 struct LogView {
-    /// A place from which entries can be read one after the other.
+    /// An index entry: a location from which entries can be read sequentially.
     struct Mark: Equatable {
         /// The entry there.
         var index: LogIndex
@@ -17,18 +17,18 @@ struct LogView {
         var chain: UInt32
     }
 
-    /// The terms of the entries; where it begins and ends is where the log begins and ends.
+    /// The terms of the entries, which also define the log's bounds.
     var terms: LogTerms
     /// The newest hard state; nil before there was one.
     var hardState: HardState?
-    /// Ascending by index and by place. The entries from a mark's up to the next mark's stand one after the
-    /// other in one segment, apart from hard states and restarts in between.
+    /// Ascending by index and location. The entries between two marks are consecutive in one segment, except
+    /// for hard state and restart records.
     private(set) var marks: [Mark] = []
     private var bytesSinceMark = 0
 
     init(after base: LogPosition) { terms = LogTerms(after: base) }
 
-    /// An entry was added, replacing those at its index and above.
+    /// Records an entry, replacing those at its index and above.
     mutating func add(index: LogIndex, term: Term, at mark: Mark, bytes: Int, spacing: Int) {
         var breaks = marks.last?.sequence != mark.sequence
         if index <= terms.lastIndex {
@@ -44,7 +44,7 @@ struct LogView {
         bytesSinceMark += bytes
     }
 
-    /// The place in `marks` from which `index` is to be looked for.
+    /// Returns the position in `marks` from which to scan for `index`.
     func mark(before index: LogIndex) -> Int? {
         var low = 0
         var high = marks.count
@@ -55,7 +55,7 @@ struct LogView {
         return low > 0 ? low - 1 : nil
     }
 
-    /// The segments before `sequence` are gone; the log begins after `base`.
+    /// Records that the segments before `sequence` were removed and the log begins after `base`.
     mutating func forget(before sequence: UInt64, base: LogPosition) {
         terms.compact(upTo: base.index)
         let gone = marks.firstIndex { $0.sequence >= sequence } ?? marks.count

@@ -13,14 +13,14 @@ struct RecordHeader: Equatable {
     static let byteCount = 48
     private static let endsBatchFlag: UInt8 = 1
 
-    /// Checksum of the other fields, and with them of the body: what the next record refers to.
+    /// The checksum of the other fields, and so indirectly of the body. The next record refers to it.
     var checksum: UInt32 = 0
     var bodyChecksum: UInt32
     /// The checksum of the record before.
     var previous: UInt32
     /// The payload's length.
     var length: UInt32
-    /// All below this offset in the segment was durable when the record was written.
+    /// Everything before this offset in the segment was durable when the record was written.
     var durableBelow: UInt32
     var kind: Kind
     var entryKind: UInt8
@@ -51,9 +51,9 @@ struct RecordHeader: Equatable {
         return (first, words.1, words.2, words.3, words.4, words.5, checksum)
     }
 
-    /// Reads a header, of which nothing is believed before its checksum was found right; nil if it isn't one.
+    /// Decodes a header, or returns nil unless its checksum is valid.
     ///
-    /// Most places that are tried hold none, so what is cheapest to tell comes first.
+    /// Most offsets tried don't contain one, so the cheapest checks come first.
     init?(_ bytes: [UInt8], at place: Int, seed: UInt32) {
         precondition(place >= 0 && place + Self.byteCount <= bytes.count)
         guard let kind = Kind(rawValue: bytes[place + 20]), bytes[place + 23] == 0,
@@ -97,7 +97,7 @@ struct RecordHeader: Equatable {
 /// `count` rounded up to a multiple of `unit`, a power of two.
 func aligned(_ count: Int, to unit: Int) -> Int { (count + unit - 1) & ~(unit - 1) }
 
-/// The little-endian number at `place`.
+/// Returns the little-endian number at `offset`.
 func load<Number: FixedWidthInteger>(_ bytes: [UInt8], at place: Int, as: Number.Type = Number.self) -> Number
 {
     precondition(place >= 0 && place + Number.bitWidth / 8 <= bytes.count)

@@ -1,4 +1,4 @@
-// The files of the log's folder: which there are, how a spare becomes a segment and a segment a spare.
+// Manages the files in the log directory: turns spare files into segments and recycles segments as spares.
 
 import Consensus
 import Primitives
@@ -13,9 +13,9 @@ struct Segment {
     let base: LogPosition
 }
 
-/// Makes, names and recycles segment files.
+/// Creates, names and recycles segment files.
 struct SegmentFolder<D: Disk> {
-    /// A spare in the making.
+    /// A spare that is being prepared.
     struct Preparing {
         var file: DiskFile
         var written = 0
@@ -42,13 +42,13 @@ struct SegmentFolder<D: Disk> {
         guard name.utf8.count == 16 + suffix.utf8.count, name.hasSuffix(suffix),
             name.utf8.prefix(16).allSatisfy({ (48...57).contains($0) || (97...102).contains($0) })
         else { return nil }
-        // None was ever given beyond this.
+        // No number this large is ever assigned.
         return UInt64(name.prefix(16), radix: 16).flatMap { $0 < 1 << 62 ? $0 : nil }
     }
 
     func path(_ name: String) -> String { directory + "/" + name }
 
-    /// Removes what a crash left in the making and takes stock of the spares.
+    /// Removes temporary files left by a crash and collects the spares.
     mutating func tidy(_ names: [String]) throws(DiskError) {
         for name in names.sorted() {
             if name.hasSuffix(".tmp") {
@@ -66,9 +66,10 @@ struct SegmentFolder<D: Disk> {
         }
     }
 
-    /// Puts a new segment in place with its first batch: written aside, synced, renamed, folder synced.
+    /// Creates a segment with its first batch: writes a temporary file, syncs it, renames it and syncs the
+    /// directory.
     ///
-    /// If it throws for want of space, nothing has changed and it may be tried again.
+    /// If it throws because the disk is full, nothing has changed and it may be retried.
     mutating func put(_ batch: Batch) throws(DiskError) -> Segment {
         let target = path(Self.segmentName(batch.sequence))
         let usual = batch.capacity == limits.segmentBytes
@@ -99,14 +100,14 @@ struct SegmentFolder<D: Disk> {
         } catch {
             if let file {
                 disk.close(file)
-                // Gives the space back; what can't be removed now is removed at the next start.
+                // Free the space. If the removal fails, the next startup removes the file.
                 if spare == nil && error.isNoSpace { try? disk.remove(source) }
             }
             throw error
         }
     }
 
-    /// Makes a spare of a segment that isn't needed any more, or removes it. The folder must be synced then.
+    /// Turns an unneeded segment into a spare, or removes it. The caller must then sync the directory.
     mutating func recycle(_ segment: Segment) throws(DiskError) {
         disk.close(segment.file)
         if segment.size == limits.segmentBytes && spares.count < limits.spareSegments {
@@ -161,7 +162,7 @@ struct SegmentFolder<D: Disk> {
         preparing = Preparing(file: file)
     }
 
-    /// Gives up a spare in the making, and its space.
+    /// Discards a partly prepared spare and frees its space.
     mutating func abandonPreparing() throws(DiskError) {
         guard let work = preparing else { return }
         preparing = nil

@@ -5,7 +5,7 @@ import Primitives
 
 /// The header of one segment.
 struct SegmentHeader: Equatable {
-    /// A sector: the least that a disk writes, and so what batches are aligned to.
+    /// One sector, the smallest unit that a disk writes. Batches are aligned to it.
     static let byteCount = 512
     static let version: UInt32 = 1
     private static let magic = Array("PARLEYWL".utf8)
@@ -17,13 +17,13 @@ struct SegmentHeader: Equatable {
     var group: GroupID
     /// The end of the log when the segment was begun.
     var base: LogPosition
-    /// The log begins after `base`; whatever older segments hold has no meaning any more.
+    /// Whether the log restarts after `base`, which makes all older segments obsolete.
     var startsAnew: Bool
-    /// The checksum of the last record before.
+    /// The checksum of the previous segment's last record.
     var previous: UInt32
-    /// Where the records of the segment before end.
+    /// The offset at which the previous segment's records end.
     var previousEnd: Int
-    /// How large the segment's file was made; 0 if a release wrote it that did not say so.
+    /// The size with which the file was created; 0 if an older release wrote it.
     var capacity = 0
 
     /// The header's bytes and their checksum, which the first record refers to.
@@ -45,7 +45,7 @@ struct SegmentHeader: Equatable {
         return (writer.take(), checksum)
     }
 
-    /// Reads the first sector of `file`, that is named for `sequence` and must belong to `identity`.
+    /// Decodes the first sector of `file`, and checks it against `sequence` and `identity`.
     static func decode(
         _ bytes: [UInt8], sequence: UInt64, identity: FolderIdentity, file: String
     ) throws(WALError) -> (header: SegmentHeader, checksum: UInt32) {
@@ -59,7 +59,7 @@ struct SegmentHeader: Equatable {
         guard version == Self.version else { throw .unsupportedVersion(file: file, version: version) }
         let flags: UInt32 = load(bytes, at: 64)
         guard let previousEnd = Int(exactly: load(bytes, at: 72, as: UInt64.self)) else {
-            throw corrupt("impossible end of the segment before")
+            throw corrupt("invalid end offset of the previous segment")
         }
         var header = SegmentHeader(
             sequence: load(bytes, at: 16), cluster: ClusterID(load(bytes, at: 24)),
@@ -67,7 +67,7 @@ struct SegmentHeader: Equatable {
             base: LogPosition(index: LogIndex(load(bytes, at: 48)), term: Term(load(bytes, at: 56))),
             startsAnew: flags & startsAnewFlag != 0, previous: load(bytes, at: 68), previousEnd: previousEnd)
         header.capacity = Int(clamping: load(bytes, at: 80, as: UInt64.self))
-        guard header.base.index.rawValue < 1 << 62 else { throw corrupt("impossible base \(header.base)") }
+        guard header.base.index.rawValue < 1 << 62 else { throw corrupt("invalid base \(header.base)") }
         guard header.sequence == sequence else { throw corrupt("it is segment \(header.sequence)") }
         guard header.cluster == identity.cluster else {
             throw .foreign(file: file, reason: "cluster \(header.cluster), not \(identity.cluster)")
@@ -81,7 +81,8 @@ struct SegmentHeader: Equatable {
         return (header, checksum)
     }
 
-    /// What the checksums of a segment's records start from: never the same for two segments of a folder.
+    /// Returns the initial value of a segment's record checksums. It differs for every segment in a
+    /// directory.
     static func seed(sequence: UInt64, salt: UInt32) -> UInt32 {
         if isPlanted(.resurrectsOldRecords) { return salt }
         return UInt32(truncatingIfNeeded: sequence) ^ salt

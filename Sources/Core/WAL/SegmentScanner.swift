@@ -1,8 +1,8 @@
-// Reading records back: from files at recovery, from files and what is still pending for slow followers.
+// Reads records: from files during recovery, and from files and pending batches for slow followers.
 
 import Primitives
 
-/// A part of a file held in memory, moved along as it is read.
+/// A sliding read buffer over a file.
 struct FileWindow {
     private let file: DiskFile?
     /// Where reading ends.
@@ -20,7 +20,7 @@ struct FileWindow {
         count = 0
     }
 
-    /// Shows what will be written, and nothing else.
+    /// Creates a window over a pending batch only.
     init(pending batch: Batch) {
         file = nil
         size = batch.end
@@ -29,11 +29,11 @@ struct FileWindow {
         count = batch.bytes.count
     }
 
-    /// Whether this shows what is not written yet.
+    /// Whether this is a window over a pending batch.
     var isPending: Bool { file == nil }
 
-    /// The place in `bytes` where the `wanted` bytes at `offset` of the file are; nil if it has no such
-    /// bytes.
+    /// Returns the position in `bytes` of the `wanted` bytes at file offset `offset`, reading them if needed.
+    /// Nil if they are out of range.
     mutating func place(
         of offset: Int, count wanted: Int, on disk: some Disk
     ) throws(DiskError) -> Int? {
@@ -48,7 +48,7 @@ struct FileWindow {
     }
 }
 
-/// One record that counts.
+/// A valid record.
 struct FoundRecord {
     var header: RecordHeader
     /// Where it starts in the file.
@@ -59,12 +59,12 @@ struct FoundRecord {
     var chain: UInt32
 }
 
-/// Goes through the records of one segment. Not generic over the disk, so that nothing is looked up per
+/// Iterates over the records of one segment. Not generic over the disk, which avoids a metadata lookup per
 /// record.
 struct SegmentScanner {
     let sequence: UInt64
     var window: FileWindow
-    /// Where the next record is looked for.
+    /// The offset of the next record.
     private(set) var offset: Int
     /// The checksum of the record before.
     private(set) var chain: UInt32
@@ -80,7 +80,7 @@ struct SegmentScanner {
         group = identity.group.rawValue
     }
 
-    /// Goes to a record whose place was remembered.
+    /// Seeks to a record whose location is known.
     mutating func seek(to offset: Int, chain: UInt32) {
         self.offset = offset
         self.chain = chain
@@ -89,7 +89,7 @@ struct SegmentScanner {
     /// The next record, or nil where the records end.
     mutating func next(on disk: some Disk) throws(DiskError) -> FoundRecord? {
         if let found = try candidate(at: offset, on: disk) { return accept(found) }
-        // The log may have been cut here: then a restart stands in the next sector.
+        // If the log was truncated here, a restart record is in the next sector.
         let sector = aligned(offset, to: SegmentHeader.byteCount)
         guard sector > offset, let found = try candidate(at: sector, on: disk), found.header.kind == .restart
         else {
@@ -123,16 +123,15 @@ struct SegmentScanner {
         return FoundRecord(header: header, offset: offset, payload: payload, chain: chain)
     }
 
-    /// Whether something that was written in this segment's life, but doesn't count, stands where the records
-    /// end.
+    /// Whether a torn record follows the last valid one: its header is valid for this segment, but the record
+    /// is not.
     mutating func isTorn(on disk: some Disk) throws(DiskError) -> Bool {
         let place = try window.place(of: offset, count: RecordHeader.byteCount, on: disk)
         return place.map { RecordHeader(window.bytes, at: $0, seed: seed) != nil } ?? false
     }
 
-    /// Looks behind the end of the records for a header which proves that more of them had been durable, and
-    /// returns where it stands. A header that belongs to the same unsynced batch proves nothing, so it
-    /// doesn't count.
+    /// Searches past the last valid record for a header that proves that more data had been durable, and
+    /// returns its offset. A header from the same unsynced batch proves nothing and is ignored.
     mutating func proofOfLoss(on disk: some Disk) throws(DiskError) -> Int? {
         let end = offset
         var place = aligned(end + 1, to: 8)

@@ -1,32 +1,32 @@
-// What a data folder knows of its node's vote: a small file beside the identity. A folder without one was
-// made by a release that did not keep it, or for a cluster that was known to be new; its node has its vote.
+// A small file next to the identity file records whether the node may vote. If it is missing, the directory
+// was created by an older release or for a cluster known to be new, and the node may vote.
 
 public import Primitives
 
-/// A disk with which a cluster was founded.
+/// A member and disk with which a cluster was bootstrapped.
 public struct Founder: Sendable, Equatable {
     /// The member.
     public var node: NodeID
-    /// Its disk at that time.
+    /// The member's disk ID at that time.
     public var disk: UInt64
 
-    /// Makes the pair.
+    /// Creates a bootstrap member.
     public init(node: NodeID, disk: UInt64) {
         self.node = node
         self.disk = disk
     }
 }
 
-/// Whether the node that a data folder belongs to has its vote.
+/// Whether a data directory's node may vote.
 public struct Standing: Sendable, Equatable {
-    /// Tells this folder from any other that the node ever had.
+    /// The disk ID, which distinguishes this directory from all others that the node has had.
     public var disk: UInt64
-    /// Whether nothing that the node ever promised is missing here.
+    /// Whether the directory contains every vote and entry that the node ever acknowledged.
     public var hasVote: Bool
-    /// The disks that the cluster was founded with; empty if they are not known.
+    /// The disks with which the cluster was bootstrapped; empty if unknown.
     public var founders: [Founder]
 
-    /// Makes the standing with these parts.
+    /// Creates a voter state.
     public init(disk: UInt64, hasVote: Bool, founders: [Founder] = []) {
         self.disk = disk
         self.hasVote = hasVote
@@ -37,7 +37,8 @@ public struct Standing: Sendable, Equatable {
 extension Standing {
     private static let title = "parley standing 1"
 
-    /// Lines that people can read, closed by a checksum; on disk and between nodes.
+    /// Encodes the state as human-readable lines followed by a checksum. The format is used on disk and
+    /// between nodes.
     public func encode() -> [UInt8] {
         var text = "\(Self.title)\ndisk \(hexadecimal(disk, digits: 16))\nvote \(hasVote ? "yes" : "no")\n"
         for founder in founders {
@@ -47,7 +48,7 @@ extension Standing {
         return Array((text + "checksum \(hexadecimal(UInt64(checksum), digits: 8))\n").utf8)
     }
 
-    /// Reads what ``encode()`` wrote; nil for anything else.
+    /// Decodes the output of ``encode()``. Returns nil for anything else.
     public init?(decoding bytes: [UInt8]) {
         guard let text = String(validating: bytes, as: UTF8.self) else { return nil }
         let lines = text.split(separator: "\n")
@@ -67,12 +68,12 @@ extension Standing {
 }
 
 extension Standing {
-    /// No more is read: a line for each of the most members there can be.
+    /// The read limit, which fits one line for each of the maximum number of members.
     private static let maximumBytes = 64 << 10
 
     private static func path(in folder: String) -> String { folder + "/standing" }
 
-    /// Reads the standing that a data folder holds; nil if it holds none.
+    /// Reads a data directory's voter state, or returns nil if it has none.
     public static func read<D: Disk>(from folder: String, on disk: D) throws(DataFolderError) -> Standing? {
         let bytes: [UInt8]
         do {
@@ -86,12 +87,12 @@ extension Standing {
             throw .disk(error)
         }
         guard let standing = Standing(decoding: bytes) else {
-            throw .damaged(file: path(in: folder), reason: "it is not the text that was written")
+            throw .damaged(file: path(in: folder), reason: "its contents or checksum are invalid")
         }
         return standing
     }
 
-    /// Puts the standing into a data folder, durably and in one step.
+    /// Writes the voter state to a data directory, durably and atomically.
     public func write<D: Disk>(to folder: String, on disk: D) throws(DiskError) {
         let draft = Self.path(in: folder) + ".tmp"
         let file = try disk.create(draft)

@@ -1,13 +1,13 @@
-// Letting go of what a checkpoint or a snapshot covers.
+// Discards the entries that a checkpoint or a snapshot covers.
 
 public import Consensus
 public import Primitives
 
 extension WriteAheadLog {
-    /// Recycles the oldest segments that hold no entry at or above `index`. Syncs first.
+    /// Syncs, then recycles the oldest segments that have no entry at or above `index`.
     ///
-    /// Call it when a checkpoint of everything below `index` is durable. Whole segments go, so the log
-    /// usually still begins before `index`.
+    /// Call it when a checkpoint of everything below `index` is durable. Only whole segments are removed, so
+    /// the log usually still begins before `index`.
     public mutating func cut(below index: LogIndex) throws(WALError) {
         try sync()
         let kept = segments.indices.last { $0 > 0 && segments[$0].base.index < index && holdsBase(of: $0) }
@@ -15,7 +15,7 @@ extension WriteAheadLog {
         view.forget(before: segments[kept].sequence, base: segments[kept].base)
         do {
             for _ in 0..<kept {
-                // Durable one by one, so that a crash cannot leave a gap.
+                // Make each removal durable in turn, so that a crash can't leave a gap.
                 try folder.recycle(segments.removeFirst())
                 if isPlanted(.recyclesUnsynced) { continue }
                 try folder.disk.syncDirectory(folder.directory)
@@ -33,11 +33,11 @@ extension WriteAheadLog {
         return base <= view.terms.lastIndex && view.marks[mark].sequence < segments[place].sequence
     }
 
-    /// Begins the log anew after a snapshot that was installed, in one step: a crash leaves the old log or
-    /// the new.
+    /// Atomically restarts the log after an installed snapshot: a crash leaves either the old log or the new
+    /// one.
     ///
-    /// Whatever was appended before is gone, what was pending included. The hard state goes on, or becomes
-    /// the one given. The snapshot must be durable already. Durable when it returns.
+    /// All entries are discarded, including pending ones. The hard state is kept unless a new one is given.
+    /// The snapshot must already be durable. The reset is durable on return.
     public mutating func reset(to snapshot: LogPosition, hardState: HardState? = nil) throws(WALError) {
         try checkUsable()
         var state = hardState ?? self.hardState

@@ -27,7 +27,7 @@ extension WriteAheadLog {
                 let entry = try nextEntry(&scanner)
                 guard entry.index >= next else { continue }
                 guard entry.index == next else {
-                    throw damaged(scanner, "entry \(entry.index) stands where \(next) was written")
+                    throw damaged(scanner, "found entry \(entry.index) where \(next) was written")
                 }
                 budget -= entry.payload.count
                 if budget < 0 && !result.isEmpty { return result }
@@ -52,7 +52,7 @@ extension WriteAheadLog {
             } catch {
                 throw .disk(error)
             }
-            guard let found else { throw damaged(scanner, "a record that was written isn't there") }
+            guard let found else { throw damaged(scanner, "a record that was written is missing") }
             let header = found.header
             guard header.kind == .entry, let kind = Entry.Kind(rawValue: header.entryKind) else { continue }
             let payload = scanner.window.bytes[found.payload..<found.payload + Int(header.length)]

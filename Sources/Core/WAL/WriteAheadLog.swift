@@ -1,31 +1,29 @@
 public import Consensus
 import Primitives
 
-/// The log on disk of one consensus group: entries and hard state, durable after ``sync()``.
+/// The write-ahead log of one consensus group: entries and hard state, durable after ``sync()``.
 ///
-/// Belongs to one thread; every call may block on the disk. What is written where, and what recovery makes of
-/// it, is in <doc:LogFormat>.
+/// Use it from one thread. Any call may block on the disk. <doc:LogFormat> describes the format and recovery.
 public struct WriteAheadLog<D: Disk>: ~Copyable {
-    /// What was found when the log was opened.
+    /// The result of recovery when the log was opened.
     public let recovered: Recovered
-    /// Whether no spare segment can be made for want of space: time to refuse client writes. What is left of
-    /// the segment in use is then the reserve for consensus. ``prepareSpare()`` finds out when there is room
-    /// again.
+    /// Whether the disk is too full for a spare segment, so that client writes should be rejected. The rest
+    /// of the current segment is then reserved for Raft. ``prepareSpare()`` detects when space is free again.
     public private(set) var isShortOfSpace = false
 
     let identity: FolderIdentity
     let limits: Limits
     var folder: SegmentFolder<D>
-    /// What is on disk, oldest first; never empty.
+    /// The segments on disk, oldest first; never empty.
     var segments: [Segment]
-    /// What was appended to segments that are full now, oldest first.
+    /// The pending batches of segments that are now full, oldest first.
     var unwritten: [Batch] = []
-    /// Where the next record goes.
+    /// The batch that receives the next record.
     var tail: Batch
     var view: LogView
     private var isUsable = true
 
-    /// Makes the first segment of a new log, in a folder that has none. Durable when it returns.
+    /// Creates the first segment of a new log in a directory that has none. It is durable on return.
     public static func create(
         disk: D, directory: String, identity: FolderIdentity, limits: Limits = Limits()
     ) throws(WALError) {
@@ -86,13 +84,14 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         recovered = opening.recovered
     }
 
-    /// What the next record goes to: the newest segment, after a restart, or one to come if that doesn't fit.
+    /// Returns the batch for the next record: in the newest segment after a restart record, or in a new
+    /// segment if that doesn't fit.
     private static func continuation(
         of opening: LogOpening<D>, identity: FolderIdentity, limits: Limits
     ) -> Batch {
         let newest = opening.segments[opening.segments.count - 1]
         let start = aligned(opening.end, to: SegmentHeader.byteCount)
-        // What was cut short is left alone, so that it does not look so for ever.
+        // Don't append to a truncated segment, or it would be detected as truncated at every start.
         guard start + RecordHeader.byteCount <= newest.size, !opening.isCutShort else {
             return successor(
                 of: newest.sequence, end: opening.end, chain: opening.chain, view: opening.view, needing: 0,
@@ -110,23 +109,22 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         if let work = folder.preparing { folder.disk.close(work.file) }
     }
 
-    /// Ends the log's life here, and gives back its files. What is not written yet is not written any more.
+    /// Closes the log's files. Pending data is discarded.
     public consuming func close() {}
 
     /// The terms of the log's entries, pending ones included.
     public var terms: LogTerms { view.terms }
     /// The hard state last appended.
     public var hardState: HardState { view.hardState ?? HardState() }
-    /// How many bytes the log's segments take on disk.
+    /// The size of the log's segments on disk, in bytes.
     public var bytesOnDisk: Int { segments.reduce(0) { $0 + $1.size } }
-    /// How many bytes were appended since the last sync.
+    /// The number of bytes appended since the last sync.
     public var bytesPending: Int { unwritten.reduce(tail.bytes.count) { $0 + $1.bytes.count } }
 
-    /// Takes entries and a hard state to be written by the next ``sync()``; does not touch the disk.
+    /// Buffers entries and a hard state for the next ``sync()``, without disk I/O.
     ///
-    /// An entry replaces what the log has at its index and above. Entries must follow one another and the log
-    /// without a gap, and must not replace what is known to be committed: the process stops otherwise. A
-    /// commit index beyond the log's end is written as that end.
+    /// An entry replaces those at its index and above. Traps if the entries leave a gap or replace committed
+    /// ones. A commit index beyond the log's end is clamped to it.
     public mutating func append(hardState: HardState? = nil, entries: [Entry] = []) throws(WALError) {
         try checkUsable()
         for entry in entries {
@@ -150,12 +148,10 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         view.hardState = state
     }
 
-    /// Makes everything that was appended durable: one write and one sync, or two where a segment ends in
-    /// between.
+    /// Makes all appended data durable, with one write and one sync, or two at a segment boundary.
     ///
-    /// Throws ``WALError/noSpace(_:)`` if there is no room for a segment that is needed: nothing of what
-    /// hadn't been durable may be acknowledged, and the call may be made again. After any other error the log
-    /// is unusable.
+    /// Throws ``WALError/noSpace(_:)`` if there is no space for a needed segment. The pending data must then
+    /// not be acknowledged, and the call may be retried. After any other error the log is unusable.
     public mutating func sync() throws(WALError) {
         try checkUsable()
         tail.close()
@@ -192,11 +188,10 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         try folder.disk.sync(file)
     }
 
-    /// Prepares a spare segment, a slice at a time, so that appends never wait long: for when there is
-    /// nothing else to do. Returns whether there is more to do now.
+    /// Prepares one slice of a spare segment, so that appends never wait long. Call it when idle. Returns
+    /// whether more work remains.
     ///
-    /// Without space there is not: ``isShortOfSpace`` becomes true, and the next call tries again from the
-    /// beginning.
+    /// If the disk is full, it returns false and sets ``isShortOfSpace``, and the next call starts over.
     public mutating func prepareSpare() throws(WALError) -> Bool {
         try checkUsable()
         do {
@@ -245,7 +240,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         guard isUsable else { throw .unusable }
     }
 
-    /// What a failed call to the disk means. Only a lack of space can be waited out.
+    /// Converts a disk error and updates the log's state. Only a full disk is recoverable.
     mutating func failed(_ error: DiskError) -> WALError {
         if error.isNoSpace {
             isShortOfSpace = true
@@ -261,5 +256,5 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 }
 
-/// Only values, so that it may be made on one thread and used on another.
+/// The log contains only values, so it may be created on one thread and used on another.
 extension WriteAheadLog: Sendable where D: Sendable {}

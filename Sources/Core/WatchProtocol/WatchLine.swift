@@ -1,7 +1,7 @@
 public import JSON
 
 extension WatchFormat {
-    /// Writes one JSON object as a piece of a stream, after whatever stands before it in this form.
+    /// Writes one JSON object and the terminator that this format requires. The caller writes any prefix.
     public func write(to json: inout JSONWriter, _ members: (inout JSONWriter) -> Void) {
         json.beginObject()
         members(&json)
@@ -11,7 +11,7 @@ extension WatchFormat {
     }
 }
 
-/// One JSON object as a piece of a stream, for whoever has something of his own to say on it.
+/// Returns a custom JSON object, framed as one event of a watch stream.
 public func watchLine(
     _ event: String, _ format: WatchFormat, _ members: (inout JSONWriter) -> Void
 ) -> [UInt8] {

@@ -1,33 +1,33 @@
-// What a client asked to be told.
+// The parameters of a watch.
 
 public import Primitives
 public import Store
 
-/// One range of keys, and what is wanted of its changes.
+/// One watched key range, with its options.
 public struct WatchPart: Hashable, Sendable {
-    /// Kinds of changes.
+    /// A kind of change.
     public enum Kind: String, Hashable, Sendable { case put, delete }
 
-    /// What the client calls this range on a stream with several; nil if there is only one.
+    /// The client's name for this range in a stream with several, or nil if there is only one.
     public var id: String?
-    /// The keys.
+    /// The watched keys.
     public var range: KeyRange
-    /// The only kind of change that is wanted; nil: both.
+    /// The only kind of change to send, or nil for both.
     public var only: Kind?
-    /// Whether values are left out.
+    /// Whether values are omitted.
     public var isKeysOnly = false
-    /// Whether each change tells what was there before.
+    /// Whether each event includes the key's previous version.
     public var withPrevious = false
-    /// The only keys that the client may see; nil: all.
+    /// The keys that the client may see, or nil for all.
     public var sight: Sight?
 
-    /// All changes of a range, with values.
+    /// Watches all changes in a range, with values.
     public init(id: String? = nil, range: KeyRange) {
         self.id = id
         self.range = range
     }
 
-    /// Whether a change of a key of the range is wanted.
+    /// Returns whether a change to a key in the range should be sent.
     public func wants(_ change: Change) -> Bool {
         if let sight, !sight.sees(change.key) { return false }
         return switch only {
@@ -38,52 +38,52 @@ public struct WatchPart: Hashable, Sendable {
     }
 }
 
-/// The form of a stream.
+/// The wire format of a watch stream.
 public enum WatchFormat: Hashable, Sendable {
-    /// One JSON object a line (NDJSON).
+    /// One JSON object per line (NDJSON).
     case lines
     /// Server-sent events (WHATWG HTML, section 9.2).
     case events
 }
 
-/// Everything that decides what a stream carries. Streams with equal filters carry the same bytes.
+/// All settings that determine a stream's contents. Streams with equal filters carry the same bytes.
 public struct WatchFilter: Hashable, Sendable {
-    /// The ranges, at least one.
+    /// The watched ranges. There is at least one.
     public var parts: [WatchPart]
-    /// The form.
+    /// The wire format.
     public var format: WatchFormat
 
-    /// Makes the filter.
+    /// Creates a filter.
     public init(parts: [WatchPart], format: WatchFormat) {
         self.parts = parts
         self.format = format
     }
 }
 
-/// A stream that a client asked for.
+/// A client's request for a watch stream.
 public struct WatchRequest: Sendable {
-    /// Where the stream begins.
+    /// The starting point of a stream.
     public enum Start: Hashable, Sendable {
-        /// After the state of this moment.
+        /// After the current revision.
         case now
-        /// With this revision.
+        /// At this revision.
         case from(Revision)
-        /// With the items of this moment, and then what follows.
+        /// With the current items, followed by later changes.
         case snapshot
     }
 
-    /// What it carries.
+    /// The stream's contents and format.
     public var filter: WatchFilter
-    /// Where it begins.
+    /// The stream's starting point.
     public var start: Start
-    /// After how many revisions it ends; nil: never.
+    /// The number of revisions after which the stream ends, or nil for no limit.
     public var most: Int?
-    /// After what time it ends; nil: never.
+    /// The time after which the stream ends, or nil for no limit.
     public var wait: Instant.Span?
-    /// How often a bookmark comes at least; nil: only when nothing else does.
+    /// The maximum interval between bookmarks. If nil, they are sent only when the stream is idle.
     public var bookmarks: Instant.Span?
 
-    /// A stream without an end.
+    /// Creates a request for an unlimited stream.
     public init(filter: WatchFilter, start: Start) {
         self.filter = filter
         self.start = start

@@ -1,13 +1,13 @@
-// Who is concerned by a key: single keys by their bytes, ranges in a tree of intervals.
+// Finds the watches that match a key: a dictionary for single keys, and an interval tree for ranges.
 
 import Store
 
-/// The ranges that are watched, each with those who watch it.
+/// An index from watched ranges to their watches.
 struct RangeIndex: Sendable {
-    /// One range of one audience.
+    /// One range of one watcher group.
     struct Watch: Hashable, Sendable {
         var audience: UInt32
-        /// Which of the audience's ranges.
+        /// The index of the range in the group's filter.
         var part: UInt16
     }
 
@@ -15,7 +15,7 @@ struct RangeIndex: Sendable {
     private var byRange: [KeyRange: [Watch]] = [:]
     private var ranges = IntervalTree()
 
-    /// How many distinct keys and ranges there are.
+    /// The number of distinct keys and ranges.
     var count: Int { byKey.count + byRange.count }
 
     mutating func insert(_ range: KeyRange, _ watch: Watch) {
@@ -36,8 +36,8 @@ struct RangeIndex: Sendable {
         ranges.remove(range)
     }
 
-    /// Calls `body` with each watch of a range that the key is in, in an order that depends on nothing but
-    /// what was inserted and removed.
+    /// Calls `body` with each watch whose range contains the key. The order depends only on the sequence of
+    /// insertions and removals.
     func forEach(_ key: [UInt8], _ body: (Watch) -> Void) {
         if let watches = byKey[key] { watches.forEach(body) }
         ranges.forEach(containing: key) { byRange[$0]?.forEach(body) }
@@ -45,7 +45,7 @@ struct RangeIndex: Sendable {
 }
 
 extension KeyRange {
-    /// The only key that can be in the range; nil if there may be others.
+    /// The range's key if it contains exactly one, and otherwise nil.
     var onlyKey: [UInt8]? {
         guard let end, end.count == start.count + 1, end.last == 0, end.starts(with: start) else {
             return nil

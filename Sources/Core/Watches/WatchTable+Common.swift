@@ -1,13 +1,12 @@
-// The common reader: what is new, for all streams that are up to date.
+// The shared reader, which sends new changes to all synced streams.
 
 public import Primitives
 public import Store
 import WatchProtocol
 
 extension WatchTable {
-    /// Gives the streams what they are due: what is new, what those behind still lack, and signs of life. No
-    /// piece of work is larger than the limits say; if there is more to do, ``deadline`` is
-    /// ``Instant/zero``.
+    /// Sends new changes, catch-up data and heartbeats to the streams. The limits bound the work of one call.
+    /// If more remains, ``deadline`` is ``Instant/zero``.
     public mutating func step(
         _ keyspace: Keyspace, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {
@@ -17,13 +16,13 @@ extension WatchTable {
         if wheel.deadline <= now { keepTime(at: now, wall: wall, into: &effects) }
     }
 
-    /// Passes new revisions to the synced streams.
+    /// Sends new revisions to the synced streams.
     private mutating func follow(
         _ keyspace: Keyspace, at now: Instant, into effects: inout [WatchEffect]
     ) {
         guard case .success(let places) = keyspace.changePlaces(from: frontier.next) else {
-            // The common reader itself comes too late, after a snapshot took the place of the store: those
-            // that need what was compacted will find out one by one.
+            // The shared reader's position was compacted, because a snapshot replaced the store. Each stream
+            // that needs compacted changes detects that itself.
             isLate = false
             return letGo(upTo: keyspace.revision)
         }
@@ -50,7 +49,7 @@ extension WatchTable {
         isLate = false
     }
 
-    /// Every synced stream reads by itself from here on, and the common reader goes on at `revision`.
+    /// Marks all synced streams as unsynced and moves the shared reader to `revision`.
     private mutating func letGo(upTo revision: Revision) {
         let next = frontier.next
         frontier = revision
@@ -68,7 +67,7 @@ extension WatchTable {
         }
     }
 
-    /// Leaves a revision of very many changes to the own readers of those whom it may concern.
+    /// Leaves a very large revision to the catch-up readers of the streams that it may affect.
     private mutating func setAside(_ places: Range<Int>, of revision: Revision, in keyspace: Keyspace) {
         for place in audiences.indices where !audiences[place].synced.isEmpty {
             let parts = audiences[place].filter.parts
@@ -87,9 +86,8 @@ extension WatchTable {
         readAlone(slot, .own)
     }
 
-    /// Passes one revision to the synced streams that it concerns. When `most` pieces were given away, the
-    /// other streams read by themselves from here on: so the common reader, whom all wait for, is never late
-    /// because many changes go to many.
+    /// Sends one revision to the synced streams that it matches. Once the chunk counter reaches `limit`, the
+    /// remaining streams become unsynced, so that a large fan-out cannot delay the shared reader.
     private mutating func pass(
         _ places: Range<Int>, of revision: Revision, in keyspace: Keyspace, upTo most: UInt64,
         at now: Instant, into effects: inout [WatchEffect]
@@ -101,7 +99,7 @@ extension WatchTable {
             let audience = audiences[Int(number)]
             guard counters.pieces < most, keyspace.cost(of: selection, for: audience.filter) <= limits.line
             else {
-                // Or it takes more than one piece.
+                // The step's budget is spent, or the changes need more than one chunk.
                 audiences[Int(number)].synced = []
                 for slot in audience.synced { fallBehind(slot, revision, isSlow: false) }
                 continue
@@ -122,7 +120,7 @@ extension WatchTable {
         }
     }
 
-    /// The audiences with synced streams that some changes concern, each with what concerns it.
+    /// Returns the groups with synced streams that match some of the changes, each with its matches.
     private func concerned(
         _ places: Range<Int>, in keyspace: Keyspace
     ) -> [(audience: UInt32, selection: Selection)] {
@@ -189,7 +187,7 @@ extension WatchTable {
     }
 }
 
-/// What decides the bytes of a piece of one revision.
+/// The inputs that determine the bytes of one revision's chunk.
 private struct PieceName: Hashable {
     struct Part: Hashable {
         var id: String?
@@ -219,7 +217,7 @@ private struct PieceName: Hashable {
 }
 
 extension Keyspace {
-    /// About the bytes that some changes take in a stream.
+    /// Returns the approximate encoded size of some changes.
     func cost(of selection: Selection, for filter: WatchFilter) -> Int {
         selection.hits.reduce(0) { $0 + cost(of: $1, for: filter) }
     }
@@ -235,7 +233,7 @@ extension Keyspace {
         return cost
     }
 
-    /// Whether a range has any of the changes of one revision, which are in the order of their keys.
+    /// Returns whether any change of one revision is in the range. The changes are sorted by key.
     func hasChange(in range: KeyRange, _ places: Range<Int>) -> Bool {
         var (low, high) = (places.lowerBound, places.upperBound)
         while low < high {

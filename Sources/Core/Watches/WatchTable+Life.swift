@@ -1,12 +1,12 @@
-// Streams come and go.
+// Adding and removing streams.
 
 public import Primitives
 public import Store
 public import WatchProtocol
 
 extension WatchTable {
-    /// Begins a stream, known to the owner by `token`, which no other open stream may have. There must be
-    /// room.
+    /// Opens a stream that the owner identifies by `token`, which must be unique among open streams. The
+    /// table must not be full.
     public mutating func add(
         _ token: UInt64, _ request: WatchRequest, in keyspace: Keyspace, at now: Instant, wall: WallTime,
         into effects: inout [WatchEffect]
@@ -30,7 +30,7 @@ extension WatchTable {
         let slot: UInt32
         if let used = free.popLast() {
             slot = used
-            // What the lists and the wheel still hold of the slot is the new stream's.
+            // The new stream inherits the slot's entries in the queues and the timer wheel.
             watcher.isQueued = watchers[Int(slot)].isQueued
             watcher.isAsked = watchers[Int(slot)].isAsked
             watcher.scheduled = watchers[Int(slot)].scheduled
@@ -47,7 +47,8 @@ extension WatchTable {
             readAlone(slot, .snapshot)
         } else {
             join(slot)
-            // So that a browser that loses the connection before the first change knows where to go on.
+            // Send a bookmark, so that a browser that disconnects before the first change knows where to
+            // resume.
             if request.filter.format == .events, watcher.next <= keyspace.revision.next {
                 send(
                     WatchText.bookmark(watcher.next.previous, at: wall, .events), to: slot, at: now,
@@ -57,7 +58,7 @@ extension WatchTable {
         schedule(slot)
     }
 
-    /// The stream is gone: its connection broke.
+    /// Removes a stream whose connection has closed.
     public mutating func remove(_ token: UInt64) {
         if let slot = byToken[token] { remove(slot: slot) }
     }
@@ -65,10 +66,10 @@ extension WatchTable {
     /// The tokens of the open streams, in ascending order.
     public var tokens: [UInt64] { byToken.keys.sorted() }
 
-    /// The form of an open stream; nil if there is none with this token.
+    /// Returns the format of an open stream, or nil if no stream has this token.
     public func format(of token: UInt64) -> WatchFormat? { byToken[token].map { filter(of: $0).format } }
 
-    /// All streams end, each with a word that the node is stopping.
+    /// Ends all streams with a message that the node is shutting down.
     public mutating func endAll(at now: Instant, wall: WallTime, into effects: inout [WatchEffect]) {
         for slot in watchers.indices.map(UInt32.init) where watchers[Int(slot)].state != .free {
             let bye = WatchText.bye(after: lastGiven(to: slot), at: wall, filter(of: slot).format)
@@ -78,7 +79,7 @@ extension WatchTable {
         }
     }
 
-    /// The streams that the owner has to tell the unsent bytes of, by ``report(_:unsent:)``, before the next
+    /// Returns the streams whose unsent bytes the owner must pass to ``report(_:unsent:)`` before the next
     /// step.
     public mutating func asking() -> [UInt64] {
         let slots = unsure
@@ -89,8 +90,8 @@ extension WatchTable {
         }
     }
 
-    /// So many bytes of a stream are unsent. True: that is too much to go on, and the owner must report again
-    /// when nothing is unsent; until then the stream is not looked at.
+    /// Records a stream's unsent bytes. Returns true if there are too many to continue. The stream is then
+    /// paused until the owner reports that its buffer has drained.
     public mutating func report(_ token: UInt64, unsent: Int) -> Bool {
         guard let slot = byToken[token] else { return false }
         watchers[Int(slot)].unsent = unsent
@@ -101,11 +102,11 @@ extension WatchTable {
         return false
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     func filter(of slot: UInt32) -> WatchFilter { audiences[Int(watchers[Int(slot)].audience)].filter }
 
-    /// The last revision that was given completely; nil if the stream has not come so far.
+    /// Returns the last revision that was sent completely, or nil if there is none yet.
     func lastGiven(to slot: UInt32) -> Revision? {
         switch watchers[Int(slot)].state {
         case .free, .snapshot, .ahead: nil
@@ -155,9 +156,9 @@ extension WatchTable {
         }
     }
 
-    // MARK: Who serves a stream
+    // MARK: Assigning streams to readers
 
-    /// Takes a stream out of where it is served.
+    /// Detaches a stream from its current reader.
     private mutating func leave(_ slot: UInt32) {
         switch watchers[Int(slot)].state {
         case .free: break
@@ -170,7 +171,7 @@ extension WatchTable {
         }
     }
 
-    /// Puts a stream, which nobody serves, where its next revision is served.
+    /// Attaches a detached stream to the reader that serves its next revision.
     mutating func join(_ slot: UInt32) {
         let next = watchers[Int(slot)].next
         if next == frontier.next, !watchers[Int(slot)].isInside {
@@ -184,7 +185,7 @@ extension WatchTable {
         }
     }
 
-    /// Lets a stream that nobody serves read by itself.
+    /// Gives a detached stream its own catch-up reader.
     mutating func readAlone(_ slot: UInt32, _ state: Watcher.State) {
         behind += 1
         watchers[Int(slot)].state = state
@@ -197,23 +198,23 @@ extension WatchTable {
         queue.append(slot)
     }
 
-    /// Lets the owner be asked about a stream before the next step.
+    /// Requests a report of a stream's unsent bytes before the next step.
     mutating func ask(about slot: UInt32) {
         guard !watchers[Int(slot)].isAsked, !watchers[Int(slot)].isAwaited else { return }
         watchers[Int(slot)].isAsked = true
         unsure.append(slot)
     }
 
-    // MARK: Giving
+    // MARK: Sending
 
-    /// As ``takes(_:_:)``, and remembers what was refused, so that it is not tried in vain.
+    /// Like ``canSend(_:_:)``, but records the size that did not fit, to avoid retrying too early.
     mutating func offers(_ slot: UInt32, _ bytes: Int) -> Bool {
         let isTaken = takes(slot, bytes)
         watchers[Int(slot)].refused = isTaken ? 0 : bytes
         return isTaken
     }
 
-    /// Whether a stream takes a piece of this size now. One that has nothing unsent takes any.
+    /// Returns whether a chunk of this size can be sent now. A stream with no unsent bytes accepts any size.
     func takes(_ slot: UInt32, _ bytes: Int) -> Bool {
         watchers[Int(slot)].unsent == 0 || watchers[Int(slot)].unsent + bytes <= bound
     }
@@ -222,12 +223,12 @@ extension WatchTable {
     {
         effects.append(.send(watchers[Int(slot)].token, piece))
         watchers[Int(slot)].lastSent = now
-        // The framing of a chunk takes some bytes too (RFC 9112, section 7.1).
+        // Chunked encoding adds some framing (RFC 9112, section 7.1).
         watchers[Int(slot)].unsent += piece.count + 12
         if watchers[Int(slot)].unsent > bound / 2 { ask(about: slot) }
     }
 
-    /// Counts a revision that was given completely; false if it was the last one and the stream is gone.
+    /// Counts a completely sent revision. Returns false if the stream reached its limit and was removed.
     mutating func gaveRevision(to slot: UInt32, into effects: inout [WatchEffect]) -> Bool {
         guard watchers[Int(slot)].left != .max else { return true }
         watchers[Int(slot)].left -= 1
@@ -239,6 +240,6 @@ extension WatchTable {
 }
 
 extension Watcher.State {
-    /// Whether the stream has a reader of its own.
+    /// Whether the stream has its own catch-up reader.
     var readsAlone: Bool { self == .own || self == .snapshot }
 }

@@ -1,38 +1,38 @@
-// Readers of single streams: those that begin in the past or with the present items, and those that fell
-// behind. Each is given a slice in turn; what they need is in the store's history, or the stream ends.
+// Catch-up readers serve single streams that start in the past or with a snapshot, or that fell behind. They
+// take turns, one bounded slice at a time. A stream ends if the changes that it needs have been compacted.
 
 import Primitives
 import Store
 import WatchProtocol
 
-/// The items that a stream begins with, read piece by piece from the state of one moment.
+/// Reads a stream's initial items incrementally from a copy of the keyspace.
 struct SnapshotReader: Sendable {
     let keyspace: Keyspace
-    /// The range that is being read.
+    /// The index of the range that is being read.
     var part = 0
-    /// The last key of it that was given.
+    /// The last key sent from that range.
     var last: [UInt8]?
 }
 
-/// What is left of a step for own readers.
+/// The work that catch-up readers may still do in a step.
 private struct Budget {
     var bytes: Int
     var changes: Int
     var isSpent: Bool { bytes <= 0 || changes <= 0 }
 }
 
-/// How a slice ended.
+/// The reason that a slice ended.
 private enum SliceEnd {
-    /// There is more.
+    /// The budget is spent, and more data remains.
     case more
-    /// The client has to take something first.
+    /// The client must read some data first.
     case full
-    /// Somebody else serves the stream now, or it has ended.
+    /// The stream moved to another reader, or has ended.
     case over
 }
 
 extension WatchTable {
-    /// Gives a slice to each stream in the queue, in turn, until the step's share is spent.
+    /// Gives each queued stream a slice in turn, until the step's budget is spent.
     mutating func readOn(
         _ keyspace: Keyspace, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {
@@ -50,7 +50,7 @@ extension WatchTable {
             case .free, .synced, .ahead: end = .over
             }
             budget.bytes -= before.bytes - slice.bytes
-            // Looking at a stream costs something too.
+            // Visiting a stream has a cost even if nothing is read.
             budget.changes -= before.changes - slice.changes + 1
             switch end {
             case .more: enqueue(slot)
@@ -66,7 +66,9 @@ extension WatchTable {
         _ slot: UInt32, _ slice: inout Budget, at now: Instant, wall: WallTime,
         into effects: inout [WatchEffect]
     ) -> SliceEnd {
-        guard var reader = snapshots[slot] else { preconditionFailure("a snapshot without a reader") }
+        guard var reader = snapshots[slot] else {
+            preconditionFailure("a stream in the snapshot state has no reader")
+        }
         let filter = filter(of: slot)
         while reader.part < filter.parts.count {
             if slice.isSpent { return .more }
@@ -157,17 +159,17 @@ extension WatchTable {
         watchers[Int(slot)].isInside = false
     }
 
-    /// A part of one revision for one stream.
+    /// A part of one revision, encoded for one stream.
     private struct Piece {
-        /// Empty if nothing up to `end` concerns the stream.
+        /// Empty if no change up to `end` matches the stream.
         var bytes: [UInt8]
-        /// The place up to which it goes.
+        /// The index after the last change that was examined.
         var end: Int
-        /// Nothing more of the revision concerns the stream.
+        /// Whether this is the last chunk of the revision.
         var isLast: Bool
     }
 
-    /// The next part of a revision for a stream; nil if nothing (more) of it concerns the stream.
+    /// Returns the next chunk of a revision for a stream, or nil if there is nothing more to send.
     private mutating func nextPiece(
         _ slot: UInt32, _ places: Range<Int>, _ keyspace: Keyspace, _ slice: inout Budget
     ) -> Piece? {
@@ -199,8 +201,8 @@ extension WatchTable {
         return Piece(bytes: bytes, end: end, isLast: isLast)
     }
 
-    /// Selects changes of one revision from the first place on, as many as make a line or as may be looked at
-    /// in one go; returns where it stopped.
+    /// Selects changes of one revision until a line is full or the scan limit is reached. Returns the index
+    /// at which it stopped.
     private func select(
         _ places: Range<Int>, _ filter: WatchFilter, _ keyspace: Keyspace, _ selection: inout Selection
     ) -> Int {

@@ -1,11 +1,11 @@
-// Signs of life, bookmarks, and the end of a stream's time.
+// Heartbeats, bookmarks and stream timeouts.
 
 import Primitives
 import Store
 import WatchProtocol
 
 extension WatchTable {
-    /// Makes sure that a stream is looked at when it is due.
+    /// Schedules a stream's next deadline in the timer wheel.
     mutating func schedule(_ slot: UInt32) {
         let tick = wheel.tick(for: dueAt(slot))
         guard tick < watchers[Int(slot)].scheduled else { return }
@@ -13,7 +13,7 @@ extension WatchTable {
         wheel.insert(slot, at: tick)
     }
 
-    /// When a stream is due for a sign of life or for its end.
+    /// Returns the time of a stream's next heartbeat, bookmark or timeout.
     private func dueAt(_ slot: UInt32) -> Instant {
         let watcher = watchers[Int(slot)]
         var due = watcher.lastSent + silence(of: slot)
@@ -21,8 +21,8 @@ extension WatchTable {
         return min(due, watcher.end)
     }
 
-    /// How long a stream may be silent: a little less for some than for others, so that streams that were
-    /// opened together are not all due at the same moment.
+    /// Returns a stream's heartbeat interval. It varies slightly by slot, so that streams that were opened
+    /// together are not all due at once.
     private func silence(of slot: UInt32) -> Instant.Span {
         limits.heartbeat
             - Instant.Span(nanoseconds: limits.heartbeat.nanoseconds / 1024 * Int64(slot % 256 + 8))
@@ -50,7 +50,7 @@ extension WatchTable {
         into effects: inout [WatchEffect]
     ) {
         let format = filter(of: slot).format
-        // Also where nothing can be said now: the next time comes an interval later.
+        // Reset the timers even if nothing can be sent now, so that the next attempt is an interval later.
         defer {
             watchers[Int(slot)].lastSent = now
             watchers[Int(slot)].lastBookmark = now
@@ -68,12 +68,12 @@ extension WatchTable {
         } else {
             return
         }
-        // A stream with something unsent is not silent.
+        // A stream with a backlog of unsent bytes needs no heartbeat.
         guard watchers[Int(slot)].unsent <= bound / 2 else { return }
         send(piece, to: slot, at: now, into: &effects)
     }
 
-    /// The time that the client gave is over.
+    /// Ends a stream whose timeout has expired.
     private mutating func finish(
         _ slot: UInt32, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {

@@ -1,90 +1,90 @@
-// Who watches what, how far each one is, and what each one is to be sent next.
+// Tracks each watch's filter, its progress, and the data to send next.
 
 public import Primitives
 import Store
 public import WatchProtocol
 
-/// What the owner of the watches has to do, in this order.
+/// An action for the table's owner to perform. Effects must be performed in order.
 public enum WatchEffect: Sendable, Equatable {
-    /// Append these bytes to the stream. Equal streams get the very same array.
+    /// Append these bytes to the stream. Streams with the same output share one array.
     case send(UInt64, [UInt8])
-    /// End the stream; it did what was asked of it, or the node is stopping.
+    /// End the stream, because it reached its limit or the node is shutting down.
     case end(UInt64)
-    /// End the stream with an error: the changes that come next on it were compacted away.
+    /// End the stream with an error, because its next changes were compacted.
     case compacted(UInt64, WatchFormat, compact: Revision, current: Revision)
 }
 
-/// All watches of one node: a value without sockets or clocks.
+/// All watches of one node, as a value without I/O or clocks.
 ///
-/// One reader goes over the changes of the store for all streams that are up to date, the synced ones. A
-/// stream that starts in the past, or whose client takes too little, has a reader of its own that goes over
-/// the same changes at its own pace, a bounded piece at a time, until it is up to date. Nothing is queued
-/// here: what a stream has not been given yet is in the store's history, or was compacted away, and then the
-/// stream ends and says so.
+/// One shared reader scans the store's changes for all synced streams, which are those that are up to date. A
+/// stream that starts in the past, or whose client is slow, is unsynced. It has its own catch-up reader,
+/// which scans the same changes in bounded slices until it is synced. No events are queued: unsent changes
+/// stay in the store's history, and if they are compacted, the stream ends with an error.
 ///
-/// Streams with equal filters form an audience. Changes are found and written once for an audience, and once
-/// for all audiences that select the same changes in the same form.
+/// Streams with equal filters form a group. Changes are matched and encoded once per group, and the encoding
+/// is shared between groups that select the same changes in the same format.
 ///
-/// The owner calls ``step(_:at:wall:into:)`` after each turn in which commands may have been applied, and at
-/// ``deadline``. Before it tells, for each of ``asking()``, how many bytes are still unsent there. A stream
-/// whose client takes nothing costs nothing until the owner tells that all of it is sent.
+/// The owner calls ``step(_:at:wall:into:)`` whenever commands may have been applied, and at ``deadline``.
+/// Before each step, it reports the unsent bytes of every stream in ``takeReportRequests()``. A stalled
+/// stream costs nothing until the owner reports that its buffer has drained.
 public struct WatchTable: Sendable {
-    /// Bounds, in streams, bytes, changes and time.
+    /// Limits on streams, bytes, changes and time.
     public struct Limits: Sendable {
-        /// Streams of one node.
+        /// The maximum number of streams per node.
         public var watchers = 20_000
-        /// Unsent bytes of one stream beyond which it gets nothing more. What a stream is not given costs
-        /// nothing, so this is no more than what one write to a socket makes good use of.
+        /// The maximum unsent bytes per stream. Holding back changes costs nothing, so this is only large
+        /// enough for an efficient socket write.
         public var unsent = 32 << 10
-        /// Unsent bytes of all streams: the more there are, the less each of them may leave unsent.
+        /// The budget for the unsent bytes of all streams, which is divided equally among them.
         public var unsentInAll = 256 << 20
-        /// A stream may always leave so much unsent.
+        /// The lower bound of the per-stream limit on unsent bytes.
         public var leastUnsent = 16 << 10
-        /// Keys and values in one line; a longer one has a single change.
+        /// The maximum size of the keys and values in one line, unless it has only one change.
         public var line = 256 << 10
-        /// Bytes that a stream's own reader gives it in one step.
+        /// The maximum bytes that one catch-up reader sends per step.
         public var slice = 64 << 10
-        /// Changes that a stream's own reader looks at in one step.
+        /// The maximum changes that one catch-up reader scans per step.
         public var sliceChanges = 1024
-        /// Bytes that own readers give in one step, all together.
+        /// The maximum bytes that all catch-up readers send per step.
         public var ownBytes = 512 << 10
-        /// Changes that own readers look at in one step, all together.
+        /// The maximum changes that all catch-up readers scan per step.
         public var ownChanges = 8192
-        /// Changes that the common reader looks at in one step. A revision with more is left to own readers.
+        /// The maximum changes that the shared reader scans per step. Larger revisions are left to catch-up
+        /// readers.
         public var commonChanges = 4096
-        /// Pieces that the common reader gives away in one step, after which it leaves the other streams that
-        /// a revision concerns to their own readers.
+        /// The maximum chunks that the shared reader sends per step. Further matching streams are left to
+        /// catch-up readers.
         public var commonPieces = 4096
-        /// Bytes that are kept so that own readers need not write them again.
+        /// The size in bytes of the cache of encoded chunks for catch-up readers.
         public var kept = 4 << 20
-        /// After what silence a stream is told that it is alive.
+        /// The idle time after which a stream gets a heartbeat.
         public var heartbeat = Instant.Span.seconds(10)
 
-        /// The defaults.
+        /// Creates the default limits.
         public init() {}
     }
 
-    /// What was done so far.
+    /// Cumulative statistics.
     public struct Counters: Sendable, Equatable {
-        /// Pieces with changes that were given to streams.
+        /// The number of chunks with changes that were sent.
         public var pieces: UInt64 = 0
-        /// Pieces with changes that were written.
+        /// The number of chunks with changes that were encoded.
         public var written: UInt64 = 0
-        /// How often a stream fell behind because its client took too little.
+        /// The number of times that a stream fell behind because its client was slow.
         public var fellBehind: UInt64 = 0
-        /// Streams that ended because what they needed was compacted.
+        /// The number of streams that ended because of compaction.
         public var compacted: UInt64 = 0
-        /// Streams that have begun.
+        /// The number of streams opened.
         public var begun: UInt64 = 0
     }
 
-    /// The bounds.
+    /// The table's limits.
     public let limits: Limits
-    /// What was done so far.
+    /// The table's cumulative statistics.
     public internal(set) var counters = Counters()
-    /// Streams that are open.
+    /// The number of open streams.
     public internal(set) var count = 0
-    /// Streams that read by themselves.
+    /// The number of streams that have a catch-up reader.
     public internal(set) var behind = 0
 
     var watchers: [Watcher] = []
@@ -95,105 +95,105 @@ public struct WatchTable: Sendable {
     var lastSerial: UInt64 = 0
     var byFilter: [WatchFilter: UInt32] = [:]
     var index = RangeIndex()
-    /// Everything up to this revision was passed to the synced streams.
+    /// The last revision that was sent to the synced streams.
     var frontier = Revision.zero
-    /// The common reader stopped before the end.
+    /// Whether the shared reader stopped with changes remaining.
     var isLate = false
-    /// Streams that begin with a revision above the next one, by that revision.
+    /// The streams that start at a future revision, keyed by that revision.
     var ahead: [Revision: [UInt32]] = [:]
-    /// Streams whose own readers may go on, in turn.
+    /// The streams whose catch-up readers can continue, in round-robin order.
     var queue = FIFO<UInt32>()
-    /// Streams with so much unsent that the owner must be asked.
+    /// The streams whose unsent bytes the owner must report.
     var unsure: [UInt32] = []
     var snapshots: [UInt32: SnapshotReader] = [:]
     var kept = KeptPieces()
     var wheel: DeadlineWheel
     var due: [(slot: UInt32, tick: Int64)] = []
 
-    /// Nobody watches yet.
+    /// Creates an empty table.
     public init(limits: Limits = Limits(), at now: Instant) {
         self.limits = limits
         wheel = DeadlineWheel(at: now)
     }
 
-    /// Whether nobody watches.
+    /// Whether there are no open streams.
     public var isEmpty: Bool { count == 0 }
-    /// Whether no further stream is taken.
+    /// Whether the maximum number of streams is open.
     public var isFull: Bool { count >= limits.watchers }
 
-    /// When ``step(_:at:wall:into:)`` must be called at the latest; ``Instant/zero`` if there is work now.
+    /// The latest time to call ``step(_:at:wall:into:)``, or ``Instant/zero`` if there is work now.
     public var deadline: Instant {
         guard count > 0 else { return .never }
         if isLate || !queue.isEmpty || !unsure.isEmpty { return .zero }
         return wheel.deadline
     }
 
-    /// How much one stream may leave unsent.
+    /// The current limit on one stream's unsent bytes.
     var bound: Int { max(limits.leastUnsent, min(limits.unsent, limits.unsentInAll / max(1, count))) }
 }
 
-/// One stream.
+/// The state of one watch stream.
 struct Watcher: Sendable {
     enum State: UInt8, Sendable {
-        /// No stream at all.
+        /// The slot is unused.
         case free
-        /// Up to date: the common reader serves it.
+        /// The stream is up to date and served by the shared reader.
         case synced
-        /// It begins with a revision that the common reader has not come to.
+        /// The stream starts at a revision that the shared reader has not reached.
         case ahead
-        /// It reads by itself.
+        /// The stream is behind and has its own catch-up reader.
         case own
-        /// It is given the items that it begins with.
+        /// The stream is receiving its initial items.
         case snapshot
     }
 
     var state = State.free
-    /// A part of the revision `next` was given, with the word that there is more.
+    /// Whether part of the revision `next` has been sent, marked with `more`.
     var isInside = false
-    /// It stands in the queue.
+    /// Whether the stream is in the catch-up queue.
     var isQueued = false
-    /// It stands in the list of those that the owner is asked about.
+    /// Whether the stream is in the list of report requests.
     var isAsked = false
-    /// The owner was told to report when nothing is unsent: until then there is nothing to ask.
+    /// Whether the owner will report when the buffer has drained, so that no request is needed.
     var isAwaited = false
     var audience: UInt32 = 0
     var token: UInt64 = 0
-    /// The first revision that was not given; of no meaning while the stream is synced.
+    /// The first revision that has not been sent. Unused while the stream is synced.
     var next = Revision.zero
-    /// How many changes of that revision were done.
+    /// The number of that revision's changes already processed.
     var done = 0
-    /// Bytes that may be unsent; the owner may know of fewer.
+    /// An upper bound on the unsent bytes.
     var unsent = 0
-    /// The bytes of the piece that the stream did not take when it had its turn; zero if it took all.
+    /// The size of the last chunk that did not fit, or zero if it did.
     var refused = 0
-    /// Revisions that may still be given.
+    /// The number of revisions until the stream's limit.
     var left = Int.max
-    /// When something was given last.
+    /// The time at which data was last sent.
     var lastSent = Instant.zero
-    /// When a bookmark was given last.
+    /// The time at which a bookmark was last sent.
     var lastBookmark = Instant.zero
     var bookmarks: Instant.Span?
     var end = Instant.never
-    /// The tick of its valid entry in the wheel.
+    /// The tick of the stream's current entry in the timer wheel.
     var scheduled = DeadlineWheel.none
 }
 
-/// The streams with one filter.
+/// The streams that share one filter.
 struct Audience: Sendable {
-    /// No other audience of this node ever has it.
+    /// A unique number that is never reused on this node.
     let serial: UInt64
     let filter: WatchFilter
-    /// Those that are synced.
+    /// The group's synced streams.
     var synced: [UInt32] = []
-    /// How many there are, synced or not.
+    /// The number of streams in the group, synced or not.
     var count = 0
 }
 
-/// Pieces that were written lately, for those who come to the same revision a little later. Forgets the older
-/// half when it is full.
+/// A cache of recently encoded chunks, for streams that reach the same revision slightly later. It drops the
+/// older half when it is full.
 struct KeptPieces: Sendable {
     struct Name: Hashable, Sendable {
-        /// The serial number of the audience.
+        /// The serial number of the group.
         var audience: UInt64
         var revision: Revision
     }

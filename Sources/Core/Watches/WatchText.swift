@@ -1,28 +1,28 @@
-// The bytes of a stream. All that a client sees of a watch but its errors is written here.
+// Encodes watch streams. Everything that a client receives, except errors, is written here.
 
 import JSON
 import Primitives
 import Store
 import WatchProtocol
 
-/// Some changes of one revision that belong together on one stream, each with the place of the range that it
-/// was found in.
+/// Changes of one revision that are sent together on a stream, each with the index of the range that it
+/// matched.
 struct Selection: Hashable, Sendable {
     struct Hit: Hashable, Sendable {
         var part: Int
-        /// The change's place in the store's log.
+        /// The change's index in the store's event log.
         var place: Int
     }
 
-    /// In the order of ranges, then of keys.
+    /// Ordered by range, then by key.
     var hits: [Hit] = []
-    /// Whether more of the same revision follows in another piece.
+    /// Whether more of the same revision follows in another chunk.
     var more = false
 }
 
 enum WatchText {
-    /// Some changes of one revision as lines, one for each range that has any. All but the last say that
-    /// there is more, so that a client that saw the last one has seen the whole revision.
+    /// Encodes changes of one revision, one line per matching range. Every line but the revision's last has
+    /// `more` set, so a client can tell when it has the whole revision.
     static func lines(
         _ selection: Selection, of revision: Revision, for filter: WatchFilter, in keyspace: Keyspace
     ) -> [UInt8] {
@@ -47,7 +47,7 @@ enum WatchText {
         return output
     }
 
-    /// The end of a revision whose last changes did not concern a stream that had been told there was more.
+    /// Encodes an empty final line for a revision, for when `more` was sent but no further change matched.
     static func end(of revision: Revision, for filter: WatchFilter) -> [UInt8] {
         var output: [UInt8] = []
         line("change", id: revision, filter.format, to: &output) { json in
@@ -59,7 +59,7 @@ enum WatchText {
         return output
     }
 
-    /// One change.
+    /// Writes one change.
     private static func event(
         at place: Int, of part: WatchPart, in keyspace: Keyspace, to json: inout JSONWriter
     ) {
@@ -82,7 +82,7 @@ enum WatchText {
         json.endObject()
     }
 
-    /// A part of the items that a stream begins with.
+    /// Encodes some of a stream's initial items.
     static func items(
         _ rows: [Row], at revision: Revision, of part: WatchPart, _ format: WatchFormat
     ) -> [UInt8] {
@@ -109,7 +109,7 @@ enum WatchText {
         json.endObject()
     }
 
-    /// Everything up to a revision was told.
+    /// Encodes a bookmark, which says that everything up to a revision has been sent.
     static func bookmark(
         _ revision: Revision, at wall: WallTime, _ format: WatchFormat, endsSnapshot: Bool = false
     ) -> [UInt8] {
@@ -122,7 +122,7 @@ enum WatchText {
         return output
     }
 
-    /// Nothing that could be a bookmark: the stream begins with a revision that has not come yet.
+    /// Encodes the heartbeat of a stream that starts at a future revision and therefore has no bookmark yet.
     static func waiting(for revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         guard format == .lines else { return Array(": hb\n\n".utf8) }
         var output: [UInt8] = []
@@ -133,7 +133,7 @@ enum WatchText {
         return output
     }
 
-    /// The node takes its leave; `revision` is the last one that was told completely.
+    /// Encodes the shutdown message. `revision` is the last one that was sent completely.
     static func bye(after revision: Revision?, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         var output: [UInt8] = []
         if format == .events { output += Array("retry: 1000\n".utf8) }

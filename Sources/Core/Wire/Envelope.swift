@@ -1,5 +1,5 @@
-// Everything that one node has to tell another at the end of a turn, as one body of one HTTP request or
-// answer. The layout is in Wire.docc/PeerFormat.md.
+// The messages that one node sends another at the end of a turn, as the body of one HTTP request or response.
+// The layout is in Wire.docc/PeerFormat.md.
 public import Clocks
 import Consensus
 public import Primitives
@@ -11,26 +11,26 @@ public struct Envelope: Sendable, Equatable {
     public var cluster: ClusterID
     /// The consensus group that the messages are about.
     public var group: GroupID
-    /// Who sends.
+    /// The sender.
     public var from: NodeID
-    /// Who is meant; a node that is not refuses the batch.
+    /// The recipient. Any other node rejects the batch.
     public var to: NodeID
     /// Differs each time the sender's process starts.
     public var incarnation: UInt64
-    /// Counts the sender's batches to this peer within its incarnation, so that a repeated one is recognised.
+    /// The batch's sequence number for this peer within the sender's incarnation, used to detect duplicates.
     public var batch: UInt64
-    /// The sender's hybrid logical clock as the batch left; nil if it tells none.
+    /// The sender's hybrid logical clock when the batch was sent, if included.
     public var clock: HybridTime?
-    /// What the sender's cluster has agreed on: nodes that can't read it refuse the batch.
+    /// The format level of the sender's cluster. Nodes that don't support it reject the batch.
     public var level = FormatLevel.first
     /// The history of the sender's state; sent from level 3 on.
     public var history = HistoryStamp()
-    /// The identity in the sender's log, if it leads or campaigns and has not applied that yet.
+    /// The identity in the sender's log, if the sender is a leader or candidate and has not applied it yet.
     public var unappliedHistoryID: HistoryID?
-    /// What it has to say, in this order.
+    /// The messages, in order.
     public var messages: [PeerMessage]
 
-    /// Makes a batch of these parts.
+    /// Creates a batch.
     public init(
         cluster: ClusterID, group: GroupID = .first, from: NodeID, to: NodeID, incarnation: UInt64,
         batch: UInt64,
@@ -46,27 +46,27 @@ public struct Envelope: Sendable, Equatable {
     }
 }
 
-/// Why a body is not an envelope.
+/// An error in decoding an envelope.
 public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// It does not begin as one.
+    /// The body is too short or has the wrong magic number.
     case notAnEnvelope
-    /// It is of a version that this build does not speak.
+    /// This build does not support the version.
     case unknownVersion(UInt16)
-    /// The checksum does not fit.
+    /// The checksum does not match.
     case damaged
-    /// The checksum fits, but what it protects makes no sense.
+    /// The checksum matches, but the contents are invalid.
     case malformed
     /// JSON that does not describe an envelope.
     case json(String)
 
-    /// One sentence for people.
+    /// A human-readable message.
     public var description: String {
         switch self {
         case .notAnEnvelope: "the body is not a batch of peer messages"
         case .unknownVersion(let version):
-            "peer message version \(version) is unknown; this node speaks up to "
+            "peer message version \(version) is unknown; this node supports up to "
                 + "\(Envelope.version(of: .newest))"
-        case .damaged: "the checksum of the batch does not fit"
+        case .damaged: "the checksum of the batch does not match"
         case .malformed: "the batch is malformed"
         case .json(let reason): reason
         }
@@ -74,13 +74,13 @@ public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension Envelope {
-    /// The version of the binary form that goes with a level: the first level has version 2.
+    /// Returns the wire version for a format level. The first level has version 2.
     static func version(of level: FormatLevel) -> UInt16 { level.rawValue + 1 }
-    /// The media type of the binary form.
+    /// The media type of the binary encoding.
     public static let mediaType = "application/x-parley-frames"
     private static let magic: UInt32 = 0x594c_5250  // "PRLY"
 
-    /// The binary form.
+    /// Returns the binary encoding.
     public func encode() -> [UInt8] {
         var size = 96
         for message in messages { size += message.encodedSizeHint }
@@ -105,7 +105,7 @@ extension Envelope {
         return writer.take()
     }
 
-    /// Reads the binary form.
+    /// Decodes the binary encoding.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count > 10 else { throw .notAnEnvelope }
         var reader = ByteReader(bytes[..<(bytes.count - 4)])

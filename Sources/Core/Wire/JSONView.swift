@@ -1,5 +1,6 @@
-// The same messages as JSON, for people with curl: what a node sends can be shown, and a message written by
-// hand is understood. Numbers that may exceed 2^53 (incarnations, cluster ids, tokens) are hexadecimal text.
+// A JSON encoding of peer messages, for debugging with curl: sent messages can be displayed, and hand-written
+// ones are accepted. Numbers that may exceed 2^53 (incarnations, cluster IDs, tokens) are hexadecimal
+// strings.
 import Clocks
 import Consensus
 public import JSON
@@ -43,7 +44,7 @@ extension Envelope {
             try fields.allowOnly(["unix_ms", "counter"])
             guard let milliseconds = Int64(exactly: try fields.unsigned("unix_ms")),
                 let counter = UInt16(exactly: try fields.unsigned("counter"))
-            else { throw .json("'clock' is no hybrid time") }
+            else { throw .json("'clock' is not a valid hybrid time") }
             clock = HybridTime(WallTime(milliseconds: milliseconds), counter)
         }
         messages = []
@@ -104,7 +105,7 @@ extension PeerMessage {
             for element in fields.has("traces") ? try fields.array("traces") : [] {
                 let traced = try Forward.Traced(json: element)
                 guard traced.place < commands.count, traced.place > forward.traces.last?.place ?? -1 else {
-                    throw .json("'traces' name commands that are there, in their order, each once")
+                    throw .json("'traces' must refer to existing commands, in order and at most once each")
                 }
                 forward.traces.append(traced)
             }
@@ -235,11 +236,11 @@ extension Entry {
         let fields = try JSONFields(value, "entry")
         let kinds: [String: Kind] = ["noop": .noop, "command": .command, "configuration": .configuration]
         guard let kind = kinds[try fields.string("kind")] else {
-            throw .json("'kind' is one of noop, command, configuration")
+            throw .json("'kind' must be noop, command or configuration")
         }
         if fields.has("index") {
             let stated = try fields.counter("index", LogIndex.self)
-            guard stated == index else { throw .json("entry \(stated) stands where \(index) belongs") }
+            guard stated == index else { throw .json("found entry \(stated) where \(index) was expected") }
         }
         self.init(
             index: index, term: try fields.counter("term"), kind: kind,
@@ -308,7 +309,7 @@ private func decodeBase64(_ value: JSONValue) throws(WireError) -> [UInt8] {
     return bytes
 }
 
-/// Reads members of one object and says which is missing or wrong.
+/// Reads the members of an object, with errors that name the missing or invalid member.
 private struct JSONFields {
     private let object: JSONValue
     private let what: String
@@ -328,7 +329,7 @@ private struct JSONFields {
 
     func allowOnly(_ names: [String]) throws(WireError) {
         for member in object.members ?? [] where !names.contains(member.name) {
-            throw .json("the \(what) has no member '\(member.name)'")
+            throw .json("the \(what) has an unknown member '\(member.name)'")
         }
     }
 
@@ -349,7 +350,7 @@ private struct JSONFields {
     }
 
     func string(_ name: String) throws(WireError) -> String {
-        guard let text = try member(name).string else { throw .json("'\(name)' is not text") }
+        guard let text = try member(name).string else { throw .json("'\(name)' is not a string") }
         return text
     }
 

@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 public import Replication
 
-/// The first byte of a message says what it is. Numbers are given once and never used for another meaning.
+/// The first byte of a message, which identifies its type. Values are never reused.
 private enum Tag: UInt8 {
     case append = 1
     case appendResponse = 2
@@ -24,7 +24,7 @@ private enum Tag: UInt8 {
 }
 
 extension PeerMessage {
-    /// About how many bytes the binary form takes.
+    /// The approximate size of the binary encoding, in bytes.
     public var encodedSizeHint: Int {
         switch self {
         case .consensus(let message):
@@ -91,7 +91,7 @@ extension PeerMessage {
             var entries = append.entries
             if isPlanted(.packsLargeEntriesWrongly) { entries.removeAll { $0.payload.count >= 256 } }
             writer.varint(UInt64(entries.count))
-            // Indexes follow from the one before.
+            // Indexes are implied by `previous`.
             for entry in entries {
                 writer.counter(entry.term)
                 writer.byte(entry.kind.rawValue)
@@ -221,7 +221,7 @@ extension PeerMessage {
         let previous = try reader.position()
         let commit = try reader.counter(LogIndex.self)
         let count = try reader.count()
-        // No index may run past the end of numbers, whatever a message claims.
+        // Reject a count that would overflow the index.
         guard previous.index.rawValue < .max - UInt64(count) else { throw .malformed }
         var entries: [Entry] = []
         entries.reserveCapacity(min(count, 4096))
@@ -274,7 +274,7 @@ extension ByteReader {
         return trace
     }
 
-    /// The traces of a forward; there is at least one, and each has a place of its own.
+    /// Reads the traces of a forward. There is at least one, and each belongs to a different command.
     fileprivate mutating func traces(ofCommands count: Int) throws(ByteReaderError) -> [Forward.Traced] {
         let traceCount = try self.count()
         guard traceCount > 0 else { throw .malformed }

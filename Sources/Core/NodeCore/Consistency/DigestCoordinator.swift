@@ -2,9 +2,10 @@ import Consensus
 import Primitives
 import Replication
 
-/// The leader's half of the comparison: when a round begins, whom it waits for, and what its result is.
+/// The leader's side of the consistency check: schedules rounds, collects the replicas' digests and computes
+/// the result.
 struct DigestCoordinator: Sendable {
-    /// How often replicas that owe a digest are polled.
+    /// The interval at which replicas are polled for their digest.
     static let pollInterval = Instant.Span.milliseconds(500)
     /// How long a replica may be silent before the round ends without it.
     static let responseTimeout = Instant.Span.seconds(3)
@@ -14,12 +15,12 @@ struct DigestCoordinator: Sendable {
     static let hashTimeout = Instant.Span.seconds(3_600)
     /// The longest time between two rounds, however large the state is.
     static let maxInterval = Instant.Span.seconds(900)
-    /// The shortest time between the end of a round and one that was requested.
+    /// The minimum time between the end of a round and a requested round.
     static let requestPause = Instant.Span.milliseconds(100)
-    /// How often a round is begun again because a replica missed its index.
+    /// The maximum number of restarts of a round because a replica missed its index.
     static let maxRestarts = 3
 
-    /// What the leader has to do.
+    /// The leader's next action.
     enum Action: Equatable {
         case poll(DigestRound, [NodeID])
         case publish(DigestComparison)
@@ -38,12 +39,12 @@ struct DigestCoordinator: Sendable {
     private var running: Running?
     private var count: UInt64 = 0
     private var restarts = 0
-    /// A new leader compares at once: it is about to send snapshots of its state.
+    /// A new leader compares immediately, because it may soon send snapshots of its state.
     private var isRequested = true
     private var endedAt: Instant
-    /// The index of the last round, if it left nothing open.
+    /// The index of the last round, if it was conclusive.
     private var settledIndex: LogIndex?
-    /// About the bytes that a round has to hash.
+    /// The approximate number of bytes that a round must hash.
     var stateBytes = 0
 
     init(term: Term, minInterval: Instant.Span, at now: Instant) {
@@ -60,12 +61,12 @@ struct DigestCoordinator: Sendable {
     func deadline(at now: Instant) -> Instant {
         if let running { return running.nextPoll }
         if isRequested { return endedAt + Self.requestPause }
-        // After the shorter interval it depends on the log, which is looked at from time to time.
+        // After the shorter interval, the next round depends on log growth, which is polled.
         let due = endedAt + interval(isIdle: false)
         return due > now ? due : now + minInterval
     }
 
-    /// A replica wants a round later than `round`.
+    /// Records a replica's request for a round later than `round`.
     mutating func request(after round: DigestRound) {
         if running.map({ $0.round <= round }) ?? true { isRequested = true }
     }
@@ -136,7 +137,7 @@ struct DigestCoordinator: Sendable {
         let comparison = DigestComparison(
             round: current.round, reports: reports,
             majority: Self.majority(of: reports, in: current.configuration))
-        // An unreachable replica is no reason to hurry: it requests a round when it restarts.
+        // An unreachable replica does not need an early round: it requests one when it restarts.
         let isSettled =
             !comparison.hasMismatch && reports.allSatisfy { $0.digest != nil || $0.status == .unreachable }
         (running, endedAt, settledIndex) = (nil, now, isSettled ? current.round.index : nil)

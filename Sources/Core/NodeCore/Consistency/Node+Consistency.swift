@@ -1,12 +1,12 @@
-// Every replica's half of the comparison of states. The leader names a log index, each replica hashes a
-// frozen copy of its state at that index, and the leader sends the table of digests to all. Nothing is
-// written to the log, so an idle cluster does not grow.
+// Each replica's side of the consistency check. The leader picks a log index, each replica hashes a frozen
+// copy of its state at that index, and the leader broadcasts the table of digests. Nothing is written to the
+// log, so an idle cluster does not grow.
 import Consensus
 public import Primitives
 public import Replication
 public import Store
 
-/// What a ``Node`` asks of its owner for the comparison of states.
+/// An action that a ``Node`` requests for the consistency check.
 public enum ConsistencyEffect: Sendable {
     /// Hash this state off the node's thread, and report ``NodeEvent/hashed(_:_:)``.
     case hash(Keyspace, DigestRound)
@@ -16,18 +16,18 @@ public enum ConsistencyEffect: Sendable {
     case compared(DigestComparison)
 }
 
-/// What a node knows of the comparisons of states.
+/// A node's state of the consistency check.
 public struct ConsistencyState: Sendable {
     /// How often a node repeats its request for a round.
     static let requestInterval = Instant.Span.milliseconds(500)
 
-    /// The latest round that the node has heard of.
+    /// The latest known round.
     public fileprivate(set) var round = DigestRound.zero
     /// A mismatch in which no digest had a majority, until the same replicas are compared again.
     public fileprivate(set) var undecided: DigestComparison?
     /// When this replica's digest was last compared with another one's.
     public fileprivate(set) var comparedAt: Instant?
-    /// How often that has happened.
+    /// The number of such comparisons.
     public fileprivate(set) var comparisons: UInt64 = 0
 
     /// When ``Node/advanceConsistency(_:_:)`` is due.
@@ -38,7 +38,8 @@ public struct ConsistencyState: Sendable {
     fileprivate var leader: NodeID?
     /// The latest round whose result has arrived.
     fileprivate var ended = DigestRound.zero
-    /// The node wants a round later than this one. A node that starts wants one for the state that it read.
+    /// The node needs a round later than this one. At startup it needs one to verify the state that it
+    /// loaded.
     fileprivate var wantedAfter: DigestRound? = .zero
     fileprivate var nextRequest = Instant.zero
     /// Exists on the leader. An array keeps it out of line, since nodes are copied.
@@ -46,10 +47,10 @@ public struct ConsistencyState: Sendable {
 
     init(isEnabled: Bool) { deadline = isEnabled ? .zero : .never }
 
-    /// Makes the node look at the comparison in its next turn.
+    /// Schedules the consistency check for the next loop iteration.
     mutating func wake() { deadline = .zero }
 
-    /// Asks for a round that begins after now.
+    /// Requests a new round.
     mutating func request() {
         (wantedAfter, nextRequest) = (round, .zero)
         wake()
@@ -62,22 +63,22 @@ extension Node {
         max(replica.keyspace.agreedLevel, replica.limits.leastLevel) >= .stateDigests
     }
 
-    /// Asks for a comparison. Its result is the first with a round later than the one returned.
+    /// Requests a comparison. Its result is the first one with a round later than the returned one.
     public mutating func requestComparison() -> DigestRound {
         consistency.request()
         return consistency.round
     }
 
-    /// Changes the state behind the log's back, for tests of the comparison.
+    /// Changes the state without a log entry, to test the consistency check.
     package mutating func injectDivergence(_ value: UInt8) { replica.injectDivergence(value) }
 
-    /// A new leader starts to coordinate, and a state that came in a snapshot is compared soon.
+    /// Lets a new leader start coordinating, and requests a comparison after a snapshot is installed.
     mutating func followConsistency(after effect: ReplicaEffect) {
         guard replica.limits.digestInterval != nil else { return }
         if case .replaced = effect { consistency.request() } else { consistency.wake() }
     }
 
-    /// Runs before the replica ends its turn, so that a poll is sent ahead of the turn's entries.
+    /// Runs before the replica is flushed, so that a poll is sent ahead of this iteration's entries.
     mutating func advanceConsistency(_ now: Instant, _ wall: WallTime) {
         guard let interval = replica.limits.digestInterval, !isRemoved else {
             return consistency.deadline = .never
@@ -93,7 +94,7 @@ extension Node {
         sendRequest(now, wall)
         var deadline = consistency.wantedAfter == nil ? .never : consistency.nextRequest
         if leads {
-            // A node that is alone has nothing to compare, unless it is asked for its digest.
+            // A single node has nothing to compare, unless its digest was requested.
             if links.isEmpty, consistency.wantedAfter == nil {
                 deadline = now + interval
             } else {
@@ -108,7 +109,7 @@ extension Node {
     private mutating func sendRequest(_ now: Instant, _ wall: WallTime) {
         guard let round = consistency.wantedAfter, now >= consistency.nextRequest else { return }
         consistency.nextRequest = now + ConsistencyState.requestInterval
-        // A replica that is catching up, or does not hear the leader, would only cause useless rounds.
+        // A replica that is catching up or has no contact with the leader would only cause useless rounds.
         guard let leader = replica.raft.leader, let current = replica.currentAsOf,
             now - current < DigestCoordinator.responseTimeout
         else { return }
@@ -188,9 +189,9 @@ extension Node {
         replica.freeze(at: nil, into: &replicaEffects)
     }
 
-    /// The replica has reached the index that it was to freeze at.
+    /// Starts hashing, once the replica has reached the round's index.
     mutating func hash(_ keyspace: Keyspace) {
-        // The round may have been replaced later in the same turn.
+        // The round may have been replaced later in the same loop iteration.
         var isAtRoundIndex = keyspace.appliedIndex == consistency.round.index
         if isPlanted(.freezesAtEndOfTurn) { isAtRoundIndex = true }
         guard consistency.status != nil, isAtRoundIndex else { return }
@@ -213,7 +214,8 @@ extension Node {
 
     private mutating func conclude(_ comparison: DigestComparison, _ now: Instant, _ wall: WallTime) {
         guard comparison.round >= consistency.round, comparison.round > consistency.ended else { return }
-        // The table may hold the digest of this node's previous process, whose data were replaced since.
+        // The table may contain the digest of this node's previous process, whose data has since been
+        // replaced.
         let listed = comparison.reports.first { $0.node == own }?.digest
         let tookPart =
             comparison.round == consistency.round && listed.map { consistency.status == .digest($0) } == true
@@ -243,7 +245,7 @@ extension Node {
         if comparison.hasMismatch {
             consistency.undecided = comparison.majority == nil ? comparison : nil
         } else if let earlier = consistency.undecided {
-            // Stopping one of two replicas that differ settles nothing.
+            // Stopping one of two differing replicas does not resolve the mismatch.
             let involved = earlier.reports.filter { $0.countedDigest != nil }.map(\.node)
             let isOpen = comparison.reports.contains { involved.contains($0.node) && $0.digest == nil }
             if !isOpen { consistency.undecided = nil }

@@ -1,12 +1,13 @@
 import Primitives
 public import WAL
 
-/// The file that keeps a node out of service across restarts. Its presence is what counts, so it works on a
-/// full disk and when damaged; the text is for operators.
+/// The file that keeps a node out of service across restarts. Only its presence matters, so it works on a
+/// full disk and when corrupt. The text is for operators.
 public enum OutOfServiceMarker {
     private static let diverged = "diverged", foreignHistory = "foreign-history"
 
-    /// The recorded reason; nil if there is no marker. An unreadable index of a divergence is zero.
+    /// Returns the recorded reason, or nil if there is no marker. An unreadable divergence index is returned
+    /// as zero.
     public static func read<D: Disk>(from directory: String, on disk: D) throws(DiskError) -> OutOfService? {
         let names = try disk.list(directory)
         guard names.contains(diverged) else {
@@ -20,7 +21,7 @@ public enum OutOfServiceMarker {
         return .diverged(at: LogIndex(UInt64(String(decoding: digits, as: UTF8.self)) ?? 0))
     }
 
-    /// Creates the marker durably. Returns false for a reason that can end by itself, and so gets none.
+    /// Creates the marker durably. Returns false for a transient reason, which gets no marker.
     public static func write<D: Disk>(
         _ reason: OutOfService, to directory: String, on disk: D
     ) throws(DiskError) -> Bool {

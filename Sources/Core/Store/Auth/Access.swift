@@ -1,21 +1,21 @@
 public import Primitives
 
-// Users, roles and tokens as they were agreed upon: rows of the state, and beside them the same as values,
-// for they are asked for with every request.
+// The replicated users, roles and tokens. They are stored as rows and also cached in decoded form, because
+// every request reads them.
 
-/// Bytes that nobody is to see: they have no description, wherever they are printed.
+/// Secret bytes that are hidden from descriptions and reflection, so that they cannot be logged by accident.
 public struct Sealed: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible,
     CustomReflectable
 {
-    /// The bytes.
+    /// The secret bytes.
     public let bytes: [UInt8]
-    /// Seals some bytes.
+    /// Wraps secret bytes.
     public init(_ bytes: [UInt8]) { self.bytes = bytes }
-    /// Says nothing.
+    /// A placeholder that does not reveal the bytes.
     public var description: String { "(sealed)" }
-    /// Says nothing.
+    /// The same placeholder as ``description``.
     public var debugDescription: String { description }
-    /// Shows nothing.
+    /// A mirror without children, which hides the bytes from `dump`.
     public var customMirror: Mirror { Mirror(self, children: []) }
 }
 
@@ -26,31 +26,31 @@ extension Sealed: Coded {
     }
 }
 
-/// Somebody who may do something.
+/// A user account.
 public struct AccessUser: Sendable, Equatable {
-    /// What he is called.
+    /// The user's name.
     public package(set) var name = ""
-    /// What a password is checked against; nil if he has none.
+    /// The password hash, or nil if the user has no password.
     public package(set) var password: Sealed?
-    /// What he may do.
+    /// The names of the user's roles.
     public package(set) var roles: [String] = []
-    /// Another one after each change of the password.
+    /// A number that changes whenever the password changes.
     public package(set) var passwordNumber: UInt64 = 0
-    /// The log's time when he was made known.
+    /// The log time at which the user was created.
     public package(set) var createdAt = WallTime(milliseconds: 0)
 
-    /// Whether he may do everything.
+    /// Whether the user has the `admin` role.
     public var isAdministrator: Bool { roles.contains(AccessRole.administrator) }
 }
 
-/// Rights under a name.
+/// A named list of grants.
 public struct AccessRole: Sendable, Equatable {
-    /// What it is called.
+    /// The role's name.
     public package(set) var name = ""
-    /// The rights.
+    /// The permissions that the role grants or denies.
     public package(set) var grants: [Grant] = []
 
-    /// The role that is always there, with all rights.
+    /// The name of the built-in role that has all permissions.
     public static let administrator = "admin"
 
     fileprivate static let full = {
@@ -60,76 +60,78 @@ public struct AccessRole: Sendable, Equatable {
     }()
 }
 
-/// Something by which a user is recognised, for a time, perhaps for less than he may do.
+/// A bearer token that authenticates a user. It can have an expiry and fewer permissions than the user.
 public struct AccessToken: Sendable, Equatable {
-    /// Which one.
+    /// The token's id.
     public package(set) var id = ""
-    /// The SHA-256 of its secret.
+    /// The SHA-256 digest of the token's secret.
     public package(set) var digest = Sealed([])
-    /// Whose it is.
+    /// The name of the user that owns the token.
     public package(set) var user = ""
-    /// What people call it.
+    /// A human-readable label.
     public package(set) var name = ""
-    /// The only roles that count; nil: all of the user's.
+    /// The roles that the token is restricted to, or nil for all of the user's roles.
     public package(set) var roles: [String]?
-    /// The only things that it is for; nil: all.
+    /// The resources that the token is restricted to, or nil for all resources.
     public package(set) var scope: Grant?
-    /// From then on it is nothing; nil: never.
+    /// The time at which the token expires, or nil if it never does.
     public package(set) var end: WallTime?
-    /// Whether it came of a login, and ends with the password.
+    /// Whether a login created the token. Changing the password revokes such tokens.
     public package(set) var isLogin = false
-    /// The log's time when it was made.
+    /// The log time at which the token was created.
     public package(set) var createdAt = WallTime(milliseconds: 0)
 
-    /// Whether it is for everything that its user may do.
+    /// Whether the token has all of its user's permissions.
     public var isWide: Bool { roles == nil && scope == nil }
 }
 
-/// Who asks for something: a user, and by which token he was recognised.
+/// The identity behind a request: a user and the token, if any, that authenticated it.
 public struct Principal: Hashable, Sendable {
     /// The user's name.
     public let user: String
-    /// The token's id; nil if it was a password or a certificate.
+    /// The token's id, or nil if a password or a certificate was used.
     public let token: String?
 
-    /// Who this is.
+    /// Creates a principal.
     public init(user: String, token: String? = nil) { (self.user, self.token) = (user, token) }
 
-    /// Reads ``text``.
+    /// Parses the format of ``text``.
     public init(_ text: String) {
         let colon = text.utf8.firstIndex(of: UInt8(ascii: ":"))
         user = String(text[..<(colon ?? text.endIndex)])
         token = colon.map { String(text[text.utf8.index(after: $0)...]) }
     }
 
-    /// As it stands in commands: no user's name has a colon.
+    /// The encoding used in commands: `user` or `user:token`. User names cannot contain a colon.
     public var text: String { token.map { "\(user):\($0)" } ?? user }
 
-    /// A node, for what it does by itself. No user's name has a slash.
+    /// The principal for commands that a node issues itself. User names cannot contain a slash.
     public static let node = Principal(user: "/node")
 }
 
-/// Everybody who may do something.
+/// The access control state: users, roles, tokens and rate limits.
 public struct Access: Sendable {
-    /// Whether requests are held to it.
+    /// Whether access control is enforced.
     public internal(set) var isEnabled = false
-    /// Grows with each change.
+    /// Incremented on every change.
     public internal(set) var version: UInt64 = 0
-    /// Users, roles and tokens by their names.
+    /// The users by name.
     public internal(set) var users: [String: AccessUser] = [:]
-    /// The roles but that of administrators.
+    /// The roles by name, except the built-in `admin` role.
     public internal(set) var roles: [String: AccessRole] = [:]
-    /// The tokens by their ids; some may have ended.
+    /// The tokens by id. Some may have expired.
     public internal(set) var tokens: [String: AccessToken] = [:]
-    /// For each derived token, the id of the token that it ends with.
+    /// Maps the id of each derived token to the id of its parent. Revoking the parent also revokes the
+    /// derived token.
     var tokenParents: [String: String] = [:]
-    /// How much they may use of each node, by their names; ``UseLimits/everybody`` stands for all others.
+    /// The per-node rate limits by user name. The entry ``RateLimits/defaultUser`` applies to users without
+    /// their own.
     public internal(set) var limits: [String: UseLimits] = [:]
 
-    /// Whether there are users. Then there always is an administrator.
+    /// Whether any user exists. If so, at least one is an administrator.
     public var isFounded: Bool { !users.isEmpty }
 
-    /// A name for a user or a role: 1 to 64 letters, digits and `-_.@`.
+    /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@`.
     public static func isName(_ name: String) -> Bool {
         (1...64).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
@@ -156,15 +158,15 @@ public struct Access: Sendable {
         return Permissions(grants(of: valid) + denials, token.scope)
     }
 
-    /// The role that is called so, that of administrators too.
+    /// Returns the role with this name, including the built-in `admin` role.
     public func role(_ name: String) -> AccessRole? { name == AccessRole.administrator ? .full : roles[name] }
 
     private func grants(of names: [String]) -> [Grant] {
-        // Most have one, whose list need not be copied.
+        // Most users have one role, so avoid copying its list.
         names.count == 1 ? role(names[0])?.grants ?? [] : names.flatMap { role($0)?.grants ?? [] }
     }
 
-    /// Whether some administrator can come in for ever.
+    /// Whether some administrator has a password or an unrestricted token that never expires.
     var hasWayIn: Bool {
         users.values.contains { user in
             user.isAdministrator
@@ -174,15 +176,15 @@ public struct Access: Sendable {
     }
 }
 
-/// What somebody may do.
+/// The effective permissions of a principal.
 public struct Permissions: Sendable, Equatable {
     private let grants: [Grant]
-    /// The only things that count; nil: all.
+    /// The resources that the permissions are restricted to, or nil for all resources.
     private let scope: Grant?
 
     init(_ grants: [Grant], _ scope: Grant?) { (self.grants, self.scope) = (grants, scope) }
 
-    /// Whether something may be done with the thing of this name.
+    /// Returns whether the permission is granted on the named resource.
     func allow(_ right: Right, _ kind: ThingKind, _ name: UnsafeRawBufferPointer) -> Bool {
         if let scope {
             guard scope.kind == nil || scope.kind == kind, unsafe scope.isAbout(name) else { return false }
@@ -195,7 +197,7 @@ public struct Permissions: Sendable, Equatable {
         return isAllowed
     }
 
-    /// Whether something may be done with these things.
+    /// Returns whether the permission is granted on the resources in a scope.
     public func allow(_ right: Right, _ kind: ThingKind, _ reach: Reach) -> Bool {
         switch reach {
         case .name(let name): unsafe name.withUnsafeBytes { unsafe allow(right, kind, $0) }
@@ -220,7 +222,8 @@ public struct Permissions: Sendable, Equatable {
         }
     }
 
-    /// Whether the permissions for other resources reach some leases: those that the resources are under.
+    /// Returns whether permissions on other resources imply access to some leases, namely those that the
+    /// resources are attached to.
     private func includesLeases(_ right: Right) -> Bool {
         guard right == .read || right == .acquire, !denies(right, .leases, Lease.generatedPrefix) else {
             return false
@@ -244,7 +247,7 @@ public struct Permissions: Sendable, Equatable {
         } && allow(right, .leases, .name(id))
     }
 
-    /// The names of the things with which something may be done.
+    /// Returns the ranges of resource names on which the permission is granted.
     public func sight(_ right: Right, _ kind: ThingKind) -> Sight {
         let found = grants.filter { $0.concerns(right, kind) }
         let sight = Sight(
@@ -254,18 +257,18 @@ public struct Permissions: Sendable, Equatable {
     }
 }
 
-/// Which things of a kind are meant.
+/// A selection of resources of one kind.
 public enum Reach: Sendable, Hashable {
-    /// The one with this name.
+    /// The resource with this name.
     case name([UInt8])
-    /// All with such names.
+    /// All resources whose names are in this range.
     case all(KeyRange)
-    /// Any: what may not be seen is left out.
+    /// At least one resource. Inaccessible resources are filtered out of the result.
     case some
 
-    /// All things of the kind.
+    /// All resources of the kind.
     public static let whole = Reach.all(.all)
-    /// The one with this name.
+    /// Returns the scope of the resource with this name.
     public static func name(_ name: String) -> Reach { .name(Array(name.utf8)) }
 }
 
@@ -307,7 +310,7 @@ extension AccessToken: Coded {
     }
 }
 
-/// Whether requests are held to the rules, and how often any of them changed.
+/// The stored form of `Access.isEnabled` and `Access.version`.
 private struct AccessSettings: Coded {
     var isEnabled = false, version: UInt64 = 0
     init() {}
@@ -318,7 +321,8 @@ private struct AccessSettings: Coded {
 }
 
 extension Access {
-    /// What the rows say; nil if they make no sense, for they may come from a checkpoint.
+    /// Decodes the state from its rows. Returns nil if they are malformed, which can happen when they come
+    /// from a checkpoint.
     init?(_ state: Coordination) {
         guard let settings = state.only(.access, or: AccessSettings()),
             let users: [String: AccessUser] = Self.read(.user, state),
@@ -377,9 +381,9 @@ extension Keyspace {
         coordination.set(RowKey(.tokenParent, id), parent)
     }
 
-    /// Removes tokens, and all that were derived from them.
+    /// Removes the matching tokens and all tokens derived from them.
     mutating func removeTokens(where isDoomed: (AccessToken) -> Bool) {
-        // In whatever order: each is a row of its own.
+        // The order does not affect the state, because each token is a separate row.
         var doomed = access.tokens.values.filter(isDoomed).map(\.id)
         let children = Dictionary(grouping: access.tokenParents, by: \.value)
         while let id = doomed.popLast() {
@@ -391,7 +395,7 @@ extension Keyspace {
         }
     }
 
-    /// Notes that something has changed, and whether the rules count from now on.
+    /// Increments the version, and optionally enables or disables access control.
     mutating func changeAccess(isEnabled: Bool? = nil) {
         access.isEnabled = isEnabled ?? access.isEnabled
         access.version += 1

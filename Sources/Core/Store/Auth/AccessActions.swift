@@ -1,5 +1,5 @@
-// What is done with users, roles and tokens. Hashes, ids and secrets were made by the node that took the
-// request.
+// Actions on users, roles and tokens. The node that received the request has already generated the hashes,
+// ids and secrets.
 
 package import Primitives
 
@@ -12,28 +12,29 @@ enum AccessActions {
 }
 
 extension Limits {
-    /// So many users there may be.
+    /// The maximum number of users.
     package static let users = 10_000
-    /// So many roles, and grants in one of them.
+    /// The maximum number of roles, and of grants in one role.
     package static let roles = 1_000
-    /// So many tokens.
+    /// The maximum number of tokens.
     package static let tokens = 65_536
-    /// So many tokens of one user.
+    /// The maximum number of tokens per user.
     package static let tokensOfUser = 1_000
 }
 
-/// An action that no earlier release knows, nor what it is about.
+/// An action on access control. Releases below ``FormatLevel/users`` know neither these actions nor their
+/// rows.
 package protocol AccessAction: Action where Given == AccessChange {}
 
 extension AccessAction {
     package static var leastLevel: FormatLevel { .users }
 }
 
-/// What is there now, or was removed.
+/// The result of an access action: the name of the created, updated or removed resource.
 package struct AccessChange: ActionResult, Fielded {
     package static let code = ActionCode(53)
     package var name = "", isNew = false
-    /// Whose token it is, and when that ends.
+    /// For a token, its user and expiry time.
     package var user = "", end: WallTime?
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -44,10 +45,10 @@ package struct AccessChange: ActionResult, Fielded {
     }
 }
 
-/// The parts of a token that are said when it is made.
+/// The parameters of a token to create.
 package struct NewToken: Fielded, Equatable {
     package var id = "", digest = Sealed([]), name = ""
-    /// In milliseconds; nil: it never ends.
+    /// In milliseconds. Nil means that the token never expires.
     package var timeToLive: Int64?
     package var roles: [String]?, scope: Grant?, isLogin = false
     package init() {}
@@ -62,7 +63,7 @@ package struct NewToken: Fielded, Equatable {
     }
 }
 
-/// Makes the first administrator, with a token that never ends.
+/// Creates the first administrator, with a token that never expires.
 package struct FoundAccess: AccessAction {
     package static let code = ActionCode(53, 1), needsRoom = true
     package var user = "", password: Sealed?, token = NewToken()
@@ -84,7 +85,7 @@ package struct FoundAccess: AccessAction {
     }
 }
 
-/// Holds requests to the rules, or lets everybody do everything.
+/// Enables or disables access control.
 package struct SwitchAccess: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 2)
     package var isEnabled = false
@@ -100,11 +101,11 @@ package struct SwitchAccess: AccessAction, AuthorizedAction {
     }
 }
 
-/// Makes a user, or changes him. What is not said stays.
+/// Creates or updates a user. Omitted fields keep their values.
 package struct PutUser: AccessAction {
     package static let code = ActionCode(53, 3), needsRoom = true
     package var user = "", password: Sealed?, roles: [String]?
-    /// Whether he is to have no password.
+    /// Whether to remove the user's password.
     package var dropsPassword = false
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -114,7 +115,7 @@ package struct PutUser: AccessAction {
         try f.hidden(&dropsPassword)
     }
 
-    /// Whoever has just shown his password may choose another one.
+    /// A user that authenticated without a token may change its own password.
     package func needs(in _: Keyspace, by judge: Judge) -> [Need]? {
         let who = judge.who
         let isOwn = who == Principal(user: user) && roles == nil && !dropsPassword
@@ -140,7 +141,7 @@ package struct PutUser: AccessAction {
     }
 }
 
-/// Removes a user with his tokens.
+/// Removes a user and its tokens.
 package struct DeleteUser: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 4)
     package var user = ""
@@ -159,7 +160,7 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
     }
 }
 
-/// Makes a role, or gives it other rights.
+/// Creates a role or replaces its grants.
 package struct PutRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 5), needsRoom = true
     package var role = "", grants: [Grant] = []
@@ -187,7 +188,7 @@ package struct PutRole: AccessAction, AuthorizedAction {
     }
 }
 
-/// Removes a role that nobody has.
+/// Removes a role that is not assigned to any user.
 package struct DeleteRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 6)
     package var role = ""
@@ -199,7 +200,7 @@ package struct DeleteRole: AccessAction, AuthorizedAction {
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
         guard role != AccessRole.administrator else { throw .access(.fixedRole) }
         guard state.access.roles[role] != nil else { throw .access(.roleNotFound(role)) }
-        // Of several the first by name, so that all replicas say the same.
+        // Report the first user by name, so that all replicas produce the same outcome.
         let user = state.access.users.values.filter { $0.roles.contains(role) }.map(\.name).min()
         if let user { throw .access(.roleInUse(role, by: user)) }
         state.removeRole(role)
@@ -208,7 +209,6 @@ package struct DeleteRole: AccessAction, AuthorizedAction {
     }
 }
 
-/// Makes a token.
 package struct MakeToken: AccessAction {
     package static let code = ActionCode(53, 7), needsRoom = true
     package var user = "", token = NewToken()
@@ -218,8 +218,8 @@ package struct MakeToken: AccessAction {
         try f.hidden(&token)
     }
 
-    /// Everybody may make tokens for himself; but one that was made by a token must not do more than that,
-    /// nor longer.
+    /// Users may create their own tokens, but a token must not create one with more permissions or a longer
+    /// lifetime.
     package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
         let who = judge.who
         var isOwn = who.user == user
@@ -267,18 +267,17 @@ extension NewToken {
     }
 }
 
-/// From now on the token is nothing.
 package struct EndToken: AccessAction {
     package static let code = ActionCode(53, 8)
     package var id = ""
     package init() {}
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
 
-    /// Everybody may end his own.
+    /// Users may revoke their own tokens.
     package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
         let who = judge.who
         let isOwn = state.access.tokens[id].map { $0.user == who.user } ?? true
-        // Whoever has less than all of the user's rights may end nothing but itself.
+        // A restricted token may revoke only itself.
         let isWide = who.token.map { $0 == id || state.access.tokens[$0]?.isWide == true } ?? true
         return isOwn && isWide ? [] : [Need(.admin, .auth)]
     }
@@ -290,7 +289,7 @@ package struct EndToken: AccessAction {
     }
 }
 
-// MARK: - What several of them need
+// MARK: - Shared helpers
 
 extension Refusal {
     static func access(_ refusal: AccessRefusal) -> Refusal { .coordination(.access(refusal)) }
@@ -306,7 +305,7 @@ extension Keyspace {
         set(user)
     }
 
-    /// Changes something unless no administrator could come in afterwards.
+    /// Applies a change, unless it would lock out all administrators.
     fileprivate mutating func keepWayIn(_ change: (inout Keyspace) -> Void) throws(Refusal) {
         let before = (access, coordination)
         change(&self)
@@ -320,7 +319,7 @@ extension Keyspace {
     fileprivate mutating func make(_ new: NewToken, for user: String) throws(Refusal) -> AccessChange {
         guard hasRoom else { throw .coordination(.full) }
         let count = access.tokens.count
-        // Those that have ended are looked for only now and then, for that takes a walk over all.
+        // Purge expired tokens only occasionally, because it scans all tokens.
         if count >= 64, count & (count - 1) == 0 || count >= Limits.tokens {
             let time = lastTime
             removeTokens { $0.end.map { $0 <= time } ?? false }

@@ -1,32 +1,32 @@
 package import Primitives
 
-/// Why somebody may not do something, or why users, roles and tokens stay as they are.
+/// The reason that a request was denied, or that a change to users, roles or tokens was rejected.
 public enum AccessRefusal: Error, Sendable, Equatable {
-    /// This user may not do that with things of this kind and name; an empty name stands for all of them.
+    /// The user lacks the permission on this resource. An empty name means all resources of the kind.
     case denied(user: String, Right, ThingKind, name: [UInt8])
-    /// It is not known who asks, or not any more: a token has ended, a user is gone.
+    /// The principal is unknown, for example because its token has expired or its user was deleted.
     case unknownPrincipal
-    /// There are users already.
+    /// Users already exist.
     case founded
-    /// There is no administrator yet.
+    /// No administrator has been created yet.
     case notFounded
-    /// Nobody is called so.
+    /// The user does not exist.
     case userNotFound(String)
-    /// No role is called so.
+    /// The role does not exist.
     case roleNotFound(String)
-    /// There is no such token.
+    /// The token does not exist.
     case tokenNotFound(String)
-    /// A user has the role.
+    /// The role is still assigned to a user.
     case roleInUse(String, by: String)
-    /// The role of administrators stays as it is.
+    /// The built-in `admin` role cannot be changed.
     case fixedRole
-    /// No administrator could come in any more.
+    /// The change would lock out all administrators.
     case lastAdministrator
-    /// There are as many as there can be.
+    /// The given maximum count has been reached.
     case tooMany(Int)
-    /// Some node runs a release that does not know of users.
+    /// Some node runs a release that does not support users.
     case notYet
-    /// No more may be stored under this prefix, where so much is.
+    /// The write would exceed the storage quota of this prefix.
     case overQuota(prefix: String, most: Int, used: Int)
 }
 

@@ -1,9 +1,9 @@
 package import Primitives
 
-// Rights: what may be done with which kind of thing, and under which names.
+// Permissions, resource kinds, and the grants that combine them with resource names.
 
-/// A kind of thing that rights are given for, called as in grants. The numbers are those of the binary form,
-/// and never given to another kind.
+/// A kind of resource that permissions apply to. Grants use the case names. The raw values are part of the
+/// binary encoding and must never be reused.
 public enum ThingKind: UInt8, WordValue {
     case kv = 1
     case leases = 2
@@ -13,23 +13,23 @@ public enum ThingKind: UInt8, WordValue {
     case queues = 6
     case barriers = 7
     case groups = 8
-    /// By what kind of work they are.
+    /// Tasks, named by their kind.
     case tasks = 9
     case workers = 10
     case schedules = 11
     case jobs = 12
-    /// Processes with a name, their states and their inboxes; nodes have inboxes too.
+    /// Named processes, with their states and inboxes. Nodes also have inboxes.
     case participants = 13
-    /// By their topics.
+    /// Events, named by their topic.
     case events = 14
-    /// What became of other people's requests.
+    /// The outcomes of other users' requests.
     case requests = 15
     /// Nodes, leadership, members, history and backups.
     case cluster = 16
     /// Users, roles and tokens.
     case auth = 17
 
-    /// Whether its things have names by which they are told apart.
+    /// Whether resources of this kind have individual names.
     package var hasNames: Bool {
         switch self {
         case .jobs, .requests, .cluster, .auth: false
@@ -38,20 +38,20 @@ public enum ThingKind: UInt8, WordValue {
     }
 }
 
-/// Something that may be done. The numbers are those of the binary form.
+/// A type of access to a resource. The raw values are part of the binary encoding.
 public enum Right: UInt8, WordValue {
-    /// To look at things.
+    /// Read resources.
     case read = 1
-    /// To make, change and delete them.
+    /// Create, update and delete resources.
     case write = 2
-    /// To be told whenever they change.
+    /// Watch resources for changes.
     case watch = 3
-    /// To hold them, or to take out of them: locks, messages, tasks.
+    /// Acquire locks, receive messages and claim tasks.
     case acquire = 4
-    /// Everything.
+    /// All other permissions.
     case admin = 5
 
-    /// What comes with it: whoever is told of changes sees them, for example.
+    /// This permission and those that it implies. For example, `watch` implies `read`.
     var implied: Rights {
         switch self {
         case .read: [.read]
@@ -63,15 +63,15 @@ public enum Right: UInt8, WordValue {
     }
 }
 
-/// Several rights.
+/// A set of permissions.
 public struct Rights: OptionSet, Hashable, Sendable {
-    /// A bit for each, that of the number 1 first.
+    /// One bit per permission. The lowest bit is the permission with raw value 1.
     public let rawValue: UInt8
 
-    /// The rights with these bits.
+    /// Creates a set from its bits.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// These rights.
+    /// Creates a set from a sequence of permissions.
     public init(_ rights: some Sequence<Right>) {
         rawValue = rights.reduce(0) { $0 | 1 << ($1.rawValue - 1) }
     }
@@ -79,31 +79,32 @@ public struct Rights: OptionSet, Hashable, Sendable {
     static let read = Rights([.read]), write = Rights([.write]), watch = Rights([.watch])
     static let acquire = Rights([.acquire])
 
-    /// The rights one by one.
+    /// The permissions in the set.
     public var all: [Right] { Right.allCases.filter { contains(Rights([$0])) } }
-    /// With what comes with them.
+    /// The set plus all permissions that it implies.
     var widened: Rights { all.reduce(self) { $0.union($1.implied) } }
 }
 
-/// Rights to the things of one kind whose names are alike, or the denial of such rights, which counts more.
+/// Grants or denies permissions on the resources of one kind that match a name or prefix. A denial takes
+/// precedence.
 public struct Grant: Sendable, Hashable {
-    /// What they are; nil: everything.
+    /// The resource kind, or nil for all kinds.
     public let kind: ThingKind?
-    /// What they are called, or how that begins.
+    /// The resource name or name prefix.
     public let name: [UInt8]
-    /// Whether the name may go on.
+    /// Whether `name` is a prefix.
     public let isPrefix: Bool
-    /// What may be done with them, or may not.
+    /// The permissions that are granted or denied.
     public let rights: Rights
-    /// Whether the rights are denied.
+    /// Whether the permissions are denied instead of granted.
     public let isDenial: Bool
 
-    /// The names as a range.
+    /// The matching names as a range.
     let names: KeyRange
-    /// Of a grant: its rights with what comes with them.
+    /// The granted permissions plus those that they imply. Unused for a denial.
     private let widened: Rights
 
-    /// Makes a grant.
+    /// Creates a grant.
     public init(
         _ rights: Rights, to kind: ThingKind?, name: [UInt8] = [], isPrefix: Bool = true,
         isDenial: Bool = false
@@ -114,10 +115,11 @@ public struct Grant: Sendable, Hashable {
         widened = rights.widened
     }
 
-    /// All rights to everything.
+    /// All permissions on all resources.
     static let everything = Grant(Rights(Right.allCases), to: nil)
 
-    /// Reads a resource as people write it: `kv:app/*`, `locks:deploy`, `queues`, or `*`. Nil if it is none.
+    /// Parses a resource pattern such as `kv:app/*`, `locks:deploy`, `queues` or `*`. Returns nil if it is
+    /// invalid.
     public init?(_ rights: Rights, to resource: String, isDenial: Bool = false) {
         guard resource != "*" else {
             self.init(rights, to: nil, isDenial: isDenial)
@@ -137,22 +139,22 @@ public struct Grant: Sendable, Hashable {
         self.init(rights, to: kind, name: name, isPrefix: isPrefix, isDenial: isDenial)
     }
 
-    /// The resource as people write it.
+    /// The resource pattern, such as `kv:app/*`.
     public var resource: String {
         guard let kind else { return "*" }
         if isPrefix, name.isEmpty { return kind.word }
         return "\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
     }
 
-    /// Whether it says something about a right to things of this kind.
+    /// Returns whether the grant applies to this permission and resource kind.
     func concerns(_ right: Right, _ kind: ThingKind) -> Bool {
         guard self.kind == nil || self.kind == kind else { return false }
-        // Who may not read may not do either what would show the same.
+        // Denying `read` also denies the permissions that imply it.
         return isDenial
             ? !rights.isDisjoint(with: right.implied) : widened.contains(Rights(CollectionOfOne(right)))
     }
 
-    /// Whether it is about the thing with this name.
+    /// Returns whether the grant matches this resource name.
     func isAbout(_ name: UnsafeRawBufferPointer) -> Bool {
         guard isPrefix ? name.count >= self.name.count : name.count == self.name.count else { return false }
         return unsafe name.starts(with: self.name)

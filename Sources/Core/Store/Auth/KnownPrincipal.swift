@@ -1,26 +1,24 @@
 package import Primitives
 
-/// Somebody whose rights were looked up. That takes longer than to judge a request by them, so it is kept for
-/// his next one.
+/// A principal with its resolved permissions. Resolving them costs more than authorizing a request, so the
+/// result is cached.
 package final class KnownPrincipal: Sendable {
-    /// His rights.
     package let judge: Judge
-    /// He, as he stands in commands.
+    /// The principal as it is encoded in commands.
     package let text: String
-    /// When the token ends by which he was recognised.
+    /// The expiry time of the token that authenticated the principal.
     package let end: WallTime?
-    /// Up to which change of users and rights all this is known.
+    /// The `Access.version` at which the permissions were resolved.
     package let version: UInt64
-    /// Another one comes with another password; nil if he was recognised by a token.
+    /// Changes whenever the password changes. Nil if a token authenticated the principal.
     package let passwordNumber: UInt64?
 
-    /// The bits of the user in request ids.
+    /// The bits that identify the user in request ids.
     let requestTag: UInt64
 
-    /// Who he is.
     package var who: Principal { judge.who }
 
-    /// Looks somebody up.
+    /// Resolves a principal's permissions.
     package init(_ who: Principal, in access: Access, at time: WallTime, level: FormatLevel = .newest) {
         (judge, text, version) = (access.judge(who, at: time, level: level), who.text, access.version)
         requestTag = RequestID.tag(of: who.user)
@@ -28,7 +26,7 @@ package final class KnownPrincipal: Sendable {
         passwordNumber = who.token == nil ? access.users[who.user]?.passwordNumber : nil
     }
 
-    /// Whether he is known, and would be found the same again.
+    /// Returns whether the principal is known and this cached entry is still current.
     package func holds(in version: UInt64, at time: WallTime) -> Bool {
         self.version == version && judge.isKnown && end.map { time < $0 } ?? true
     }
@@ -37,7 +35,7 @@ package final class KnownPrincipal: Sendable {
 extension Keyspace {
     private static var placesOfPrincipals: Int { 256 }
 
-    /// Whom a command names, with his rights at this place of the log.
+    /// Returns the principal that a command names, with its permissions at the current log position.
     mutating func principal(named text: UnsafeRawBufferPointer) -> KnownPrincipal {
         if recentPrincipals.isEmpty {
             recentPrincipals = Array(repeating: nil, count: Self.placesOfPrincipals)

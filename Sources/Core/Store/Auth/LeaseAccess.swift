@@ -4,10 +4,10 @@ import Primitives
 // an id alone proves nothing.
 
 extension Limits {
-    /// A lease is judged by at most this many of its holds and of its keys, unless it is to end. States
-    /// depend on it.
+    /// Authorization checks at most this many of a lease's holds and keys, except when revoking it. The
+    /// replicated state depends on this value.
     fileprivate static let sampledLeaseContents = 64
-    /// One page of a list looks at no more leases.
+    /// The maximum number of unreadable leases that one page of a listing skips.
     fileprivate static let scannedLeases = 10_000
 }
 
@@ -19,7 +19,7 @@ extension ThingKind {
 }
 
 extension Lease {
-    /// How generated ids begin.
+    /// The prefix of generated lease ids.
     static let generatedPrefix = Array("l-".utf8)
 
     static func isGenerated(_ id: String) -> Bool { id.utf8.starts(with: generatedPrefix) }
@@ -28,7 +28,7 @@ extension Lease {
 extension RowKey {
     fileprivate init(ownerOfWaiter row: RowKey) { self.init(bytes: RowKey(.waiterOwner).bytes + row.bytes) }
 
-    /// The permission for the resource that this row holds under a lease.
+    /// Returns the permission required on the resource that this row holds under a lease.
     fileprivate func needForHold(_ right: Right) -> Need {
         let name = String(decoding: bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)
         switch kind {
@@ -39,7 +39,7 @@ extension RowKey {
         case .groupMember: return Need(right, .groups, name).concealed
         case .worker: return Need(right, .workers, name).concealed
         case .participant: return Need(right, .participants, name).concealed
-        default: preconditionFailure("no hold: \(self)")
+        default: preconditionFailure("the row is not a hold under a lease: \(self)")
         }
     }
 }
@@ -58,7 +58,7 @@ extension Coordination {
         remove(RowKey(.leaseOwner, id))
     }
 
-    /// The user that will own the lease which a waiter gets with its lock.
+    /// Returns the user that will own the lease created when the waiter acquires its lock.
     func owner(ofWaiter row: RowKey) -> String? { value(RowKey(ownerOfWaiter: row)) }
 
     mutating func setOwner(_ user: String?, ofWaiter row: RowKey) {
@@ -71,8 +71,8 @@ extension Coordination {
 // MARK: - Permissions
 
 extension Keyspace {
-    /// The permissions by which a caller reads a lease (`.read`), or renews it and attaches to it
-    /// (`.acquire`). If it may not, one of them is a permission that it lacks.
+    /// Returns the permissions required to read a lease (`.read`), or to renew it and attach to it
+    /// (`.acquire`). If the caller is not allowed, the result includes a permission that it lacks.
     package func needs(to right: Right, lease id: String, by judge: Judge) -> [Need] {
         let byID = Need(right, .leases, id)
         let asAdministrator = Need(.admin, .leases, id)
@@ -86,7 +86,8 @@ extension Keyspace {
         }
         let owner = coordination.owner(ofLease: id)
         let isOwn = owner == judge.who.user
-        // A lease from before there were owners, or from before authentication, goes by its id.
+        // A lease created before owners were recorded, or before authentication was enabled, is authorized by
+        // its id.
         if isOwn || owner == nil && !lease.isPrivate, judge.allows(byID) { return [byID] }
         let lacking = judge.allows(byID) ? asAdministrator : byID
         guard Lease.isGenerated(id) else { return [lacking] }
@@ -94,7 +95,7 @@ extension Keyspace {
         let holds = holds(ofLease: id, limit: Limits.sampledLeaseContents)
         let contents = holds.map { $0.needForHold(right) } + needs(to: right, keysOfLease: id)
         if isOwn { return lease.isPrivate ? contents : [GrantLease().permission(for: judge)] + contents }
-        // Otherwise a lease that was created for one resource is a part of that resource.
+        // Otherwise, a lease that was created for one resource counts as part of that resource.
         let followsContents =
             lease.isPrivate ? owner == nil || right == .read : owner == nil && !holds.isEmpty
         return followsContents && !contents.isEmpty && contents.allSatisfy(judge.allows)
@@ -114,7 +115,7 @@ extension Keyspace {
     /// other users attached.
     func missingPermissions(toEndContentsOf id: String, by judge: Judge) -> [Need] {
         var needs: [Need] = []
-        // There may be very many: the first that is forbidden is enough.
+        // A lease can have many keys, so stop at the first forbidden one.
         forEachKey(ofLease: id) { row in
             guard unsafe (try? judge.demand(.write, row.record.key)) == nil else { return true }
             needs.append(Need(.write, .kv, .name(row.key)).concealed)
@@ -131,13 +132,13 @@ extension Keyspace {
 // MARK: - Reads
 
 extension Keyspace {
-    /// Why the reader may not see a lease; nil if it may.
+    /// Returns the reason that the reader may not see a lease, or nil if it may.
     package func readerDenial(ofLease id: String) -> AccessRefusal? {
         viewer.flatMap { $0.judge.refusal(of: needs(to: .read, lease: id, by: $0.judge)) }
     }
 
-    /// A lease as the reader may see it. Its name and metadata often name what it holds, so they are left
-    /// out unless the reader may read that.
+    /// Returns a lease as the reader may see it. Its name and metadata often reveal the resources that it
+    /// holds, so they are omitted unless the reader may read those.
     package func redacted(_ lease: Lease) -> Lease {
         guard let judge = viewer?.judge else { return lease }
         let holds = holds(ofLease: lease.id, limit: Limits.sampledLeaseContents)
@@ -147,7 +148,7 @@ extension Keyspace {
         return lease
     }
 
-    /// A page of the leases that the reader may see, and the id after which the next page begins.
+    /// Returns a page of the leases that the reader may see, and the cursor for the next page.
     package func readableLeases(after cursor: String?, limit: Int) -> (leases: [Lease], last: String?) {
         var (leases, scanned, last): ([Lease], Int, String?) = ([], 0, nil)
         coordination.forEach(RowKey(.lease), after: cursor.map { RowKey(.lease, $0) }) { _, value in

@@ -1,28 +1,29 @@
 public import Primitives
 
-// What each command needs. It is looked at where the command is applied, by the rights of that moment: every
-// replica comes to the same, and nobody gets past it by another route, inside a transaction or under a lease.
+// The permissions that each command requires. They are checked when the command is applied, against the
+// grants at that log position. All replicas therefore reach the same decision, and the check cannot be
+// bypassed through another route, a transaction or a lease.
 
-/// A right to things of a kind that somebody needs for what he asks.
+/// A permission that the caller needs for a request.
 package struct Need: Sendable, Equatable {
     package let right: Right, kind: ThingKind, reach: Reach
     /// Whether the name comes from the state instead of the request.
     private(set) var isConcealed = false
 
-    /// The same need for a name that the caller did not supply. A denial shows that name only to a caller
-    /// that may read the resource.
+    /// The same requirement for a name that the caller did not supply. A denial shows that name only to a
+    /// caller that may read the resource.
     package var concealed: Need {
         var need = self
         need.isConcealed = true
         return need
     }
 
-    /// The right to some of the things, or to all.
+    /// Requires a permission on the resources in a scope, by default all of the kind.
     package init(_ right: Right, _ kind: ThingKind, _ reach: Reach = .whole) {
         (self.right, self.kind, self.reach) = (right, kind, reach)
     }
 
-    /// The right to one thing.
+    /// Requires a permission on one resource.
     package init(_ right: Right, _ kind: ThingKind, _ name: String) { self.init(right, kind, .name(name)) }
 
     /// The permission for a lock, an election or a semaphore.
@@ -31,17 +32,18 @@ package struct Need: Sendable, Equatable {
     /// The same permission for the resource with this name.
     func scoped(to name: String) -> Need { Need(right, kind, name) }
 
-    /// The right to what a grant would say so; nil if it says nothing, or everything.
+    /// Requires a permission on a resource pattern in grant syntax. Returns nil if the pattern is invalid or
+    /// `*`.
     package init?(_ right: Right, resource: String) {
         guard let meant = Grant([], to: resource), let kind = meant.kind else { return nil }
         self.init(right, kind, meant.isPrefix ? .all(meant.names) : .name(meant.name))
     }
 }
 
-/// Somebody with his rights, as they are at one place of the log.
+/// Checks requests against a principal's permissions at one log position.
 package struct Judge: Sendable {
     let who: Principal
-    /// Nil: nobody knows him.
+    /// Nil if the principal is unknown.
     let permissions: Permissions?
     /// False while commands are applied by the rules from before ``FormatLevel/owners``.
     let knowsOwners: Bool
@@ -52,7 +54,7 @@ package struct Judge: Sendable {
         if !isKnown { throw .unknownPrincipal }
     }
 
-    /// Why he is refused what needs all of this; nil if he is not.
+    /// Returns the rejection if the principal lacks any of these permissions, or nil if it has them all.
     package func refusal(of needs: [Need]) -> AccessRefusal? {
         do throws(AccessRefusal) {
             try demandIdentity()
@@ -64,8 +66,9 @@ package struct Judge: Sendable {
         } catch { return error }
     }
 
-    /// Nodes look up topics, inboxes and kinds as strings, for which canonically equivalent spellings are
-    /// equal, so a denial covers those too. Unicode tables vary by release: not for applying commands.
+    /// Nodes look up topics, inboxes and kinds as strings, and canonically equivalent strings compare equal,
+    /// so a denial must cover those too. Do not use this when applying commands: Unicode tables vary by
+    /// release.
     private func demandUnderAnySpelling(_ need: Need) throws(AccessRefusal) {
         guard case .name(let name) = need.reach, !need.isConcealed,
             permissions?.deniesEquivalent(of: name, need.right, need.kind) == true
@@ -73,8 +76,8 @@ package struct Judge: Sendable {
         throw .denied(user: who.user, need.right, need.kind, name: name)
     }
 
-    /// Whether the caller may read the past of a resource. The owner of a lease is forgotten with it, so that
-    /// takes a permission that does not depend on the owner.
+    /// Returns whether the caller may read a resource's history. A lease's owner is deleted with the lease,
+    /// so this requires a permission that does not depend on the owner.
     package func allowsHistory(_ need: Need) -> Bool {
         guard need.kind == .leases, case .name(let id) = need.reach else { return allows(need) }
         return permissions?.sharesLease(String(decoding: id, as: UTF8.self), for: .read) ?? false
@@ -117,7 +120,7 @@ package struct Judge: Sendable {
 }
 
 extension SeatKind {
-    /// As rights are given for it.
+    /// The resource kind that grants use for this kind of lock.
     package var things: ThingKind {
         switch self {
         case .lock: .locks
@@ -128,7 +131,7 @@ extension SeatKind {
 }
 
 extension Access {
-    /// Somebody with his rights of some moment.
+    /// Returns an authorizer with the principal's permissions at the given time.
     package func judge(_ who: Principal, at time: WallTime, level: FormatLevel = .newest) -> Judge {
         Judge(
             who: who, permissions: permissions(of: who, at: time, level: level), knowsOwners: level >= .owners
@@ -137,14 +140,14 @@ extension Access {
 }
 
 extension Keyspace {
-    /// Somebody with his rights, as they are at this place of the log.
+    /// Returns an authorizer with the principal's permissions at the current log position.
     func judge(_ who: Principal) -> Judge { access.judge(who, at: lastTime) }
 
-    /// Why somebody may not have an operation carried out; nil if he may.
+    /// Returns the reason that the principal may not perform an operation, or nil if it may.
     func denial(
         of operation: borrowing OperationView, behind fences: [Fence], by judge: Judge
     ) -> Refusal? {
-        // Users are kept from strangers as soon as there are any.
+        // Users, roles and tokens are protected even while access control is disabled.
         let counts = unsafe access.isEnabled || operation.isAboutAccess
         guard counts, judge.isKnown || judge.who != .node else { return nil }
         do throws(AccessRefusal) {
@@ -174,7 +177,8 @@ extension Keyspace {
                 if createOnly { try unsafe judge.demand(.read, puts[place].key) }
             }
         case .compact(let revision):
-            // That changes nothing: nodes say it to free what is due.
+            // Compacting to revision zero changes nothing visible. Nodes propose it to continue freeing
+            // compacted history.
             if revision > .zero { try judge.demand(Need(.admin, .cluster)) }
         case .transaction(let transaction): try demand(transaction, of: judge)
         case .leasedPut(let put, let condition, let returnPrevious, let lease):
@@ -188,7 +192,8 @@ extension Keyspace {
         }
     }
 
-    /// Whatever may be done by any branch, however deep: else a refusal would tell which one was chosen.
+    /// Requires the permissions of all branches, including nested ones. Otherwise a rejection would reveal
+    /// which branch was taken.
     func demand(_ transaction: Transaction, of judge: Judge) throws(AccessRefusal) {
         for condition in transaction.conditions {
             switch condition {
@@ -222,10 +227,10 @@ extension Keyspace {
         }
     }
 
-    /// Nil: it is for everybody.
+    /// Returns nil if the command needs no authentication.
     private func needs(of command: CoordinationCommand, by judge: Judge) -> [Need]? {
         switch command {
-        // Only nodes say these.
+        // Only nodes propose these.
         case .timers, .agree, .abandon: nil
         case .history: [Need(.admin, .cluster)]
         case .cancel(.id(let id)):
@@ -250,7 +255,7 @@ extension Keyspace {
 }
 
 extension OperationView {
-    /// Whether it is about users, roles or tokens.
+    /// Whether the operation changes users, roles or tokens.
     fileprivate var isAboutAccess: Bool {
         switch unsafe self {
         case .coordinate(.act(let action)): action.value is any AccessAction
@@ -260,13 +265,13 @@ extension OperationView {
 }
 
 extension Operation {
-    /// Not before the cluster has agreed on this level is it proposed.
+    /// The format level that the cluster must have agreed on before this operation is proposed.
     public var leastLevel: FormatLevel {
         guard case .coordinate(.act(let action)) = self else { return .first }
         return type(of: action.value).leastLevel
     }
 
-    /// As somebody means it: an idempotency key is one of his own.
+    /// Returns the operation with any idempotency key that it cancels scoped to the principal's user.
     public func claimed(by who: Principal) -> Operation {
         guard case .coordinate(.cancel(.key(let key, _))) = self else { return self }
         return .coordinate(.cancel(.key(key, principal: who.user)))

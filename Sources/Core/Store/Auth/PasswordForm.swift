@@ -1,16 +1,16 @@
 import Primitives
 
-/// What a password is checked against, as text: `scrypt:14:8:5:SALT:HASH`, with the binary logarithm of
-/// scrypt's N, then r and p (RFC 7914), and salt and hash in hexadecimal.
+/// A password hash with the text format `scrypt:14:8:5:SALT:HASH`. The numbers are the base-2 logarithm of
+/// scrypt's N, then r and p (RFC 7914). The salt and hash are hexadecimal.
 package struct PasswordForm: Sendable, Equatable {
-    package static let pattern = "scrypt:14:8:5:SALT:HASH, the last two in hexadecimal"
+    package static let pattern = "scrypt:14:8:5:SALT:HASH, with SALT and HASH in hexadecimal"
     package var cost = 14, blocks = 8, lanes = 5
     package var salt: [UInt8], hash: [UInt8]
 
-    /// With the cost that this program chooses.
+    /// Uses the default cost parameters.
     package init(salt: [UInt8], hash: [UInt8]) { (self.salt, self.hash) = (salt, hash) }
 
-    /// Nil if it is none, or would cost too much to check.
+    /// Parses a hash. Returns nil if it is malformed or too expensive to verify.
     package init?(_ text: String) {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 6, parts[0] == "scrypt", let cost = Int(parts[1]), let blocks = Int(parts[2]),
@@ -22,20 +22,20 @@ package struct PasswordForm: Sendable, Equatable {
         (self.cost, self.blocks, self.lanes, self.salt, self.hash) = (cost, blocks, lanes, salt, hash)
     }
 
-    /// The memory that one check takes, in bytes (RFC 7914).
+    /// The memory that one verification uses, in bytes (RFC 7914).
     package var memoryBytes: Int { 128 * blocks << cost }
 
-    /// Whether a check takes more memory or time than that of a hash which this program creates.
+    /// Whether verification takes more memory or time than with the default parameters.
     package var isCostly: Bool {
         let standard = Self.standard
         return memoryBytes > standard.memoryBytes
             || memoryBytes * lanes > standard.memoryBytes * standard.lanes
     }
 
-    /// The parameters that this program chooses.
+    /// The default parameters.
     package static let standard = PasswordForm(salt: [], hash: [])
 
-    /// The memory that one check may take on a node with this memory limit.
+    /// Returns the memory that one verification may use on a node with this memory limit.
     package static func maxMemory(within limit: Int) -> Int { max(standard.memoryBytes, limit / 8) }
 
     package var text: String {
@@ -57,7 +57,7 @@ package struct PasswordForm: Sendable, Equatable {
     }
 }
 
-/// Bytes in hexadecimal, two digits each.
+/// Formats bytes as hexadecimal, two digits per byte.
 package func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
     bytes.map { hexadecimal(UInt64($0), digits: 2) }.joined()
 }

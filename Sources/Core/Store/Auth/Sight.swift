@@ -1,14 +1,14 @@
-// What somebody may see of the keys, as ranges: lists and watches pass over everything else.
+// The key ranges that a principal may read. Listings and watches skip all other keys.
 
-/// Ranges of names, in their order and apart from each other.
+/// A sorted set of disjoint name ranges.
 public struct Sight: Hashable, Sendable {
-    /// The ranges.
+    /// The ranges, in ascending order.
     public private(set) var parts: [KeyRange]
 
-    /// Every name.
+    /// The set of all names.
     public static let everything = Sight(parts: [.all])
 
-    /// What lies in some ranges and in none of the others.
+    /// Creates the union of `allowed` minus the union of `denied`.
     init(_ allowed: [KeyRange], without denied: [KeyRange]) {
         parts = []
         for range in allowed.sorted(by: { $0.start.lexicographicallyPrecedes($1.start) }) {
@@ -25,28 +25,28 @@ public struct Sight: Hashable, Sendable {
 
     private init(parts: [KeyRange]) { self.parts = parts }
 
-    /// Whether there is nothing to see.
+    /// Whether no name is readable.
     public var isEmpty: Bool { parts.isEmpty }
 
-    /// Whether the name is in sight.
+    /// Returns whether the name is readable.
     public func sees(_ name: some Sequence<UInt8>) -> Bool { parts.contains { $0.contains(name) } }
 
-    /// Whether all names of a range are.
+    /// Returns whether every name in the range is readable.
     func seesAll(of range: KeyRange) -> Bool {
         range.isEmpty || parts.contains { $0.common(with: range) == range }
     }
 
-    /// What is in sight of a range.
+    /// Returns the readable parts of a range.
     func parts(of range: KeyRange) -> [KeyRange] {
         parts.map { $0.common(with: range) }.filter { !$0.isEmpty }
     }
 
-    /// What is in sight of a range, as a sight.
+    /// Returns the intersection with a range.
     func within(_ range: KeyRange) -> Sight { Sight(parts: parts(of: range)) }
 }
 
 extension KeyRange {
-    /// Whether nothing is between its end and a name.
+    /// Returns whether the range extends at least up to `name`, leaving no gap.
     fileprivate func reaches(_ name: [UInt8]) -> Bool {
         end.map { !$0.lexicographicallyPrecedes(name) } ?? true
     }
@@ -56,14 +56,14 @@ extension KeyRange {
         return a.lexicographicallyPrecedes(b) ? b : a
     }
 
-    /// What both have; perhaps nothing.
+    /// Returns the intersection, which may be empty.
     func common(with other: KeyRange) -> KeyRange {
         let start = start.lexicographicallyPrecedes(other.start) ? other.start : start
         guard let end, let otherEnd = other.end else { return KeyRange(start: start, end: end ?? other.end) }
         return KeyRange(start: start, end: end.lexicographicallyPrecedes(otherEnd) ? end : otherEnd)
     }
 
-    /// What is left of it outside of another range: up to two ranges.
+    /// Returns the parts outside another range: at most two.
     fileprivate func without(_ other: KeyRange) -> [KeyRange] {
         guard overlaps(other) else { return [self] }
         var left = [common(with: KeyRange(start: [], end: other.start))]

@@ -1,26 +1,27 @@
 package import Primitives
 
-// How much somebody may use of each node. The cluster agrees on the numbers; each node counts by itself.
+// Per-user rate and concurrency limits. The limits are replicated, but each node counts usage separately.
 
-/// How much somebody may use of each node; nil: as much as there is.
+/// A user's limits on each node. Nil means unlimited.
 public struct UseLimits: Sendable, Equatable {
-    /// Stands for every user without limits of his own, and for every address from which nobody known comes.
+    /// The name whose limits apply to each user without its own, and to each address that sends
+    /// unauthenticated requests.
     public static let everybody = "*"
 
-    /// Whose they are.
+    /// The user that the limits apply to.
     public package(set) var user = ""
-    /// Requests a second.
+    /// The maximum requests per second.
     public package(set) var requests: Int?
-    /// Bytes a second, both ways together.
+    /// The maximum bytes per second, sent and received combined.
     public package(set) var bytes: Int?
-    /// Open connections.
+    /// The maximum number of open connections.
     public package(set) var connections: Int?
-    /// Streams.
+    /// The maximum number of watch streams.
     public package(set) var watches: Int?
-    /// Requests whose answers are held back until something happens.
+    /// The maximum number of long-polling requests.
     public package(set) var waiters: Int?
 
-    /// No limits.
+    /// Creates a value without limits.
     public init() {}
 }
 
@@ -36,7 +37,7 @@ extension UseLimits: Fielded {
 }
 
 extension Keyspace {
-    /// The limits of users in the order of their names, from the one after `cursor` on.
+    /// Returns the rate limits in order of user name, starting after `cursor`.
     package func useLimits(after cursor: String?, limit: Int) -> [UseLimits] {
         coordination.things(.useLimits, after: cursor, limit: limit)
     }
@@ -52,7 +53,7 @@ extension Keyspace {
     }
 }
 
-/// Limits somebody, or everybody who has no limits of his own. What is not said is not limited any more.
+/// Sets a user's limits or the default limits. Omitted fields become unlimited.
 package struct PutLimits: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 9), needsRoom = true
     package var limits = UseLimits()
@@ -73,7 +74,7 @@ package struct PutLimits: AccessAction, AuthorizedAction {
     }
 }
 
-/// Takes somebody's limits away.
+/// Removes a user's limits.
 package struct DeleteLimits: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 10)
     package var user = ""

@@ -1,32 +1,32 @@
 import Primitives
 
-// Reading on somebody's behalf: from a copy of the state that shows no other keys than he may see, whatever
-// looks at it, be it a list, a difference, a page of lines or the beginning of a stream.
+// Reads on behalf of a principal use a copy of the state that hides the keys it may not read. This covers
+// listings, diffs, NDJSON pages and the initial state of a watch alike.
 
-/// Somebody who reads.
+/// The principal on whose behalf a copy of the state is read.
 struct Viewer: Sendable {
     let judge: Judge
-    /// The keys that he sees.
+    /// The keys that the principal may read.
     let keys: Sight
 }
 
 extension Keyspace {
-    /// The state as somebody sees it who may read, or watch, some of its keys.
+    /// Returns a copy of the state that shows only the keys that the principal may read, or watch.
     public func seen(by who: Principal, with right: Right = .read) -> Keyspace {
         var copy = self
         copy.viewer = Viewer(judge: judge(who), keys: sight(of: who, with: right))
         return copy
     }
 
-    /// The keys that somebody may read, or watch.
+    /// Returns the keys that the principal may read, or watch.
     public func sight(of who: Principal, with right: Right = .read) -> Sight {
         access.permissions(of: who, at: lastTime)?.sight(right, .kv) ?? Sight([], without: [])
     }
 
-    /// Whether whoever reads this copy sees a key.
+    /// Returns whether the reader of this copy may see a key.
     public func shows(_ key: some Sequence<UInt8>) -> Bool { viewer?.keys.sees(key) ?? true }
 
-    /// What the reader sees of a range, in its order.
+    /// Returns the parts of a range that the reader may see, in iteration order.
     func shownParts(of range: KeyRange, descending: Bool = false) -> [KeyRange] {
         guard let viewer else { return range.isEmpty ? [] : [range] }
         let parts = viewer.keys.parts(of: range)
@@ -37,23 +37,23 @@ extension Keyspace {
 // MARK: - Users, roles and tokens
 
 extension Keyspace {
-    /// Who reads this copy; nil: nobody in particular.
+    /// The principal that reads this copy, or nil if the copy is unrestricted.
     package var reader: Principal? { viewer?.judge.who }
 
-    /// Whether the reader has a right; everybody has all as long as nobody in particular reads.
+    /// Returns whether the reader has a permission. Always true for an unrestricted copy.
     package func allowsReader(_ need: Need) -> Bool { viewer?.judge.allows(need) ?? true }
 
-    /// Users in the order of their names, from the one after `cursor` on.
+    /// Returns users in name order, starting after `cursor`.
     package func users(after cursor: String?, limit: Int) -> [AccessUser] {
         coordination.things(.user, after: cursor, limit: limit)
     }
 
-    /// Roles likewise, without that of administrators.
+    /// Returns roles in name order, starting after `cursor`. Omits the built-in `admin` role.
     package func roles(after cursor: String?, limit: Int) -> [AccessRole] {
         coordination.things(.role, after: cursor, limit: limit)
     }
 
-    /// Tokens that have not ended in the order of their ids: the reader's own, or all if he may see users.
+    /// Returns unexpired tokens in id order: the reader's own, or all if it has `read` on `auth`.
     package func tokens(after cursor: String?, limit: Int) -> [AccessToken] {
         let seesAll = allowsReader(Need(.read, .auth))
         var tokens: [AccessToken] = []
@@ -66,7 +66,7 @@ extension Keyspace {
         return tokens
     }
 
-    /// A token that the reader may see; nil if there is none.
+    /// Returns an unexpired token if the reader may see it.
     package func token(_ id: String) -> AccessToken? {
         guard let token = access.tokens[id], token.end.map({ lastTime < $0 }) ?? true else { return nil }
         return token.user == reader?.user || allowsReader(Need(.read, .auth)) ? token : nil

@@ -1,16 +1,17 @@
 import Primitives
 
-// What a checkpoint's reader gathers. Every number is checked: right checksums do not prove right contents.
+// The data that `CheckpointReader` accumulates. Every number is validated, because correct checksums do not
+// prove that the contents are valid.
 
-/// The records and times of a checkpoint, as far as they were read.
+/// The records and revision times read from a checkpoint so far.
 struct CheckpointContents: Sendable {
-    /// The version of the format.
+    /// The format version.
     var version = CheckpointFormat.version
-    /// The last number that coordination gave away.
+    /// The value of `Coordination.lastNumber`.
     var lastNumber: UInt64 = 0
-    /// The header's revision: no record is above it.
+    /// The revision in the header. No record may be newer.
     var revision: UInt64 = 0
-    /// The oldest change that is kept; revision 0 if there is none.
+    /// The revision of the oldest retained change, or 0 if there is none.
     var oldestRevision: UInt64 = 0
     var oldestKey: [UInt8] = []
 
@@ -21,11 +22,11 @@ struct CheckpointContents: Sendable {
     private var rowCount = 0
     private var rowBytes = 0
     private var logicalBytes = 0
-    /// Superseded versions and marks of deletions, in the order of their keys and revisions. No record is
-    /// ever changed: see `Record`.
+    /// Superseded versions and tombstones, ordered by key and revision. Sharing them is safe because records
+    /// are immutable: see `Record`.
     nonisolated(unsafe) private var history: [Record] = []
     private var historyBytes = 0
-    /// The items whose last changes are still kept, in the order of their keys; never changed either.
+    /// The items whose latest change is still retained, in key order. These records are immutable too.
     nonisolated(unsafe) private var changedItems: [Record] = []
     private var changeCount = 0
     private var times: [(revision: UInt64, time: Int64, count: Int)] = []
@@ -91,7 +92,7 @@ struct CheckpointContents: Sendable {
         else { throw .malformed }
         let key = unsafe try reader.raw(keyCount)
         let value = unsafe try reader.raw(valueCount)
-        // The lease's id, or that, a zero byte and the content type.
+        // The metadata is the lease id, optionally followed by a zero byte and the content type.
         let notes = unsafe hasNotes ? try reader.sized(upTo: Limits.leaseIDBytes + 1 + Limits.typeBytes) : nil
         guard unsafe notes?.isEmpty != true else { throw .malformed }
         let end = unsafe notes?.firstIndex(of: 0)
@@ -106,7 +107,7 @@ struct CheckpointContents: Sendable {
         ).takeRetainedValue()
     }
 
-    /// Whether the change that made a record is still kept.
+    /// Returns whether the change that created a record is still retained.
     private func isKept(_ record: Record) -> Bool {
         guard oldestRevision > 0, record.modRevision.rawValue >= oldestRevision else { return false }
         guard record.modRevision.rawValue == oldestRevision else { return true }
@@ -141,16 +142,17 @@ struct CheckpointContents: Sendable {
         guard told == file else { throw .malformed }
     }
 
-    // MARK: The state
+    // MARK: Building the keyspace
 
-    /// A change that is kept; events without a time as yet. What it refers to is held by `self`.
+    /// A retained change: an event that has no time yet. `self` keeps the referenced records alive.
     @unsafe private struct Change {
         let revision: UInt64
         let record: Unmanaged<Record>
         let superseded: Unmanaged<Record>?
     }
 
-    /// The state; nil if the changes are not those that the times are for, or do not account for history.
+    /// Builds the keyspace. Returns nil if the changes do not match the revision times or do not account for
+    /// all history records.
     mutating func keyspace(_ header: CheckpointHeader, _ limits: Limits) -> Keyspace? {
         var keyspace = Keyspace(limits: limits)
         keyspace.revision = header.revision
@@ -208,8 +210,9 @@ struct CheckpointContents: Sendable {
         return keyspace
     }
 
-    /// The changes in the order of their keys, each with what it superseded; deleted keys are put into the
-    /// keyspace. Nil unless all of history is either superseded by a change or the mark of one.
+    /// Returns the changes in key order, each with the record that it superseded, and adds deleted keys to
+    /// the keyspace. Returns nil unless every history record is a change's tombstone or was superseded by a
+    /// change.
     private func joinChanges(_ keyspace: inout Keyspace) -> [Change]? {
         var changes: [Change] = unsafe []
         unsafe changes.reserveCapacity(changeCount)

@@ -1,16 +1,16 @@
 public import Primitives
 
-// The vocabulary of checkpoints; the layout is in Store.docc/CheckpointFormat.md.
+// Types and constants of the checkpoint format. The layout is described in Store.docc/CheckpointFormat.md.
 
-/// What a checkpoint says about itself before any data.
+/// The metadata at the start of a checkpoint.
 public struct CheckpointHeader: Sendable, Equatable {
-    /// The cluster whose state it is.
+    /// The cluster that the state belongs to.
     public var cluster: ClusterID
-    /// The group whose state it is.
+    /// The Raft group that the state belongs to.
     public var group: GroupID
-    /// The last log entry in it.
+    /// The index of the last log entry that the checkpoint includes.
     public var index: LogIndex
-    /// That entry's term.
+    /// The term of that entry.
     public var term: Term
     /// The configuration at that entry, opaque to the store.
     public var configuration: [UInt8]
@@ -18,31 +18,31 @@ public struct CheckpointHeader: Sendable, Equatable {
     public var revision: Revision
     /// The store's compact revision.
     public var compactRevision: Revision
-    /// The store's time.
+    /// The store's log time.
     public var lastTime: WallTime
 }
 
-/// Why a checkpoint can't be used.
+/// The reason that a checkpoint cannot be used.
 public enum CheckpointError: Error, Equatable, Sendable {
-    /// It does not begin as a checkpoint does.
+    /// The file does not start with the checkpoint magic number.
     case notACheckpoint
-    /// A later version of the format.
+    /// The format version is not supported.
     case unknownVersion(UInt32)
-    /// It ends before its footer does.
+    /// The file ends before the end of the footer.
     case truncated
-    /// A checksum, a count, a number or an order is wrong in the block at this offset in bytes.
+    /// The block at this byte offset has a wrong checksum, count, value or order.
     case corrupt(offset: Int, reason: String)
 }
 
 enum CheckpointFormat {
     static let magic = Array("PARLEYCK".utf8)
     static let version: UInt32 = 2
-    /// The oldest version that is still read: it knew neither leases nor rows of coordination.
+    /// The oldest version that can still be read. It had no leases and no coordination rows.
     static let oldestVersion: UInt32 = 1
     static let frameCount = 12
-    /// A block ends after the record with which it reaches this.
+    /// The target block size in bytes. A block ends after the record that reaches it.
     static let blockCount = 256 << 10
-    /// So many records of requests make a block.
+    /// The number of request records per block.
     static let requestsPerBlock = 8_192
     static let maximumBlockCount = 32 << 20
 
@@ -57,14 +57,14 @@ enum CheckpointFormat {
     }
 }
 
-/// The checksums that run through a checkpoint, for its writer and its reader.
+/// The chained checksums of a checkpoint, shared by the writer and the reader.
 struct CheckpointChain: Sendable {
     /// The checksum of the last block.
     private(set) var checksum: UInt32 = 0
     /// The checksum of the file so far.
     private(set) var file = WordHash()
 
-    /// The checksum of the next block, of which `frame` is the first eight bytes.
+    /// Adds the next block and returns its checksum. `frame` is the block's first eight bytes.
     mutating func add(frame: UnsafeRawBufferPointer, payload: UnsafeRawBufferPointer) -> UInt32 {
         checksum = unsafe CRC32C.checksum(frame, continuing: checksum)
         checksum = unsafe CRC32C.checksum(payload, continuing: checksum)

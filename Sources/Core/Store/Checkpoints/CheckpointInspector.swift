@@ -1,18 +1,18 @@
 import Primitives
 
-/// Compares the checksums of a checkpoint whose bytes go by, in chunks of any size. It keeps nothing of them,
-/// unlike ``CheckpointReader``, and does not look at what the blocks hold.
+/// Verifies the checksums of a checkpoint that is streamed in chunks of any size. Unlike
+/// ``CheckpointReader``, it neither stores nor parses the blocks.
 ///
-/// After an error it must not be used any more.
+/// Do not use it again after an error.
 public struct CheckpointInspector: Sendable {
-    /// How many bytes have gone by.
+    /// The number of bytes received.
     public private(set) var count = 0
 
-    /// The beginning of the file or of a block, as far as it has come.
+    /// The bytes of the file header or block header received so far.
     private var head: [UInt8] = []
     private var hasMagic = false
     private var isInBlock = false
-    /// Bytes of the block's contents that are to come.
+    /// The number of payload bytes remaining in the current block.
     private var left = 0
     private var blockOffset = 0
     private var stored: UInt32 = 0
@@ -22,7 +22,7 @@ public struct CheckpointInspector: Sendable {
     /// Starts at the beginning of a file.
     public init() {}
 
-    /// Takes the next bytes of the file. An error says where it is damaged.
+    /// Verifies the next bytes of the file. The error gives the offset of the damage.
     public mutating func receive(_ bytes: [UInt8]) throws(CheckpointError) {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -41,7 +41,7 @@ public struct CheckpointInspector: Sendable {
         }
     }
 
-    /// Ends the file.
+    /// Checks that the file is complete.
     public func finish() throws(CheckpointError) {
         guard lastKind == CheckpointFormat.Kind.footer.rawValue, head.isEmpty, !isInBlock else {
             throw .truncated

@@ -2,12 +2,12 @@ import Primitives
 
 /// Reads a checkpoint from chunks of any size and builds the keyspace in bulk.
 ///
-/// After an error the reader must not be used any more. Nothing of a file is to be trusted before
-/// ``finish()`` has returned.
+/// Do not use the reader again after an error, and do not trust any of the file until ``finish()`` has
+/// returned.
 public struct CheckpointReader: Sendable {
-    /// What the file says about itself, once that much was received.
+    /// The checkpoint's header, once it has been received.
     public private(set) var header: CheckpointHeader?
-    /// How many bytes of whole blocks were checked.
+    /// The number of bytes in complete, verified blocks.
     public private(set) var checkedCount = 0
 
     private let limits: Limits
@@ -16,10 +16,10 @@ public struct CheckpointReader: Sendable {
     private var contents = CheckpointContents()
     private var lastKind: CheckpointFormat.Kind?
 
-    /// Starts with nothing received. The limits must be those of the group.
+    /// Creates a reader. The limits must be those of the Raft group.
     public init(limits: Limits = Limits()) { self.limits = limits }
 
-    /// Takes the next bytes of the file.
+    /// Processes the next bytes of the file.
     public mutating func receive(_ bytes: [UInt8]) throws(CheckpointError) {
         buffer.append(contentsOf: bytes)
         var place = 0
@@ -41,20 +41,21 @@ public struct CheckpointReader: Sendable {
         }
     }
 
-    /// Ends the file and gives the restored state. Only once.
+    /// Checks that the file is complete and returns the restored state. Call it only once.
     public mutating func finish() throws(CheckpointError) -> Keyspace {
         guard lastKind == .footer, buffer.isEmpty, let header else { throw .truncated }
         guard let keyspace = contents.keyspace(header, limits) else {
-            throw .corrupt(offset: checkedCount, reason: "the changes do not fit the records")
+            throw .corrupt(offset: checkedCount, reason: "the changes do not match the records")
         }
         return keyspace
     }
 
-    /// The length of the block at `place` in the buffer once it is whole, checked and taken in.
+    /// Verifies and parses the block at `position` in the buffer. Returns its length, or nil if it is
+    /// incomplete.
     private mutating func takeBlock(at place: Int) throws(CheckpointError) -> Int? {
         let offset = checkedCount == 0 ? place : checkedCount
         if lastKind == .footer { throw .corrupt(offset: offset, reason: "bytes after the footer") }
-        let whole = buffer  // Shares the bytes, so that the closure may change `self`.
+        let whole = buffer  // Shares the storage, so that the closure may mutate `self`.
         let result: Result<Int?, CheckpointError> = unsafe whole.withUnsafeBytes { bytes in
             Result { () throws(CheckpointError) in
                 let frame = unsafe UnsafeRawBufferPointer(rebasing: bytes[place..<(place + 8)])
@@ -73,7 +74,7 @@ public struct CheckpointReader: Sendable {
                 guard isWhole else { throw .corrupt(offset: offset, reason: "checksum") }
                 guard unsafe frame[5] == 0, unsafe frame[6] == 0, unsafe frame[7] == 0,
                     let kind = unsafe CheckpointFormat.Kind(rawValue: frame[4]), follows(kind)
-                else { throw .corrupt(offset: offset, reason: "kind of block") }
+                else { throw .corrupt(offset: offset, reason: "block kind") }
                 try unsafe take(kind, payload, file: file, offset: offset)
                 lastKind = kind
                 return CheckpointFormat.frameCount + length
@@ -129,7 +130,7 @@ public struct CheckpointReader: Sendable {
             configuration: [UInt8](try reader.sized(upTo: CheckpointFormat.maximumBlockCount)),
             revision: Revision(try reader.varint()), compactRevision: Revision(try reader.varint()),
             lastTime: WallTime(milliseconds: try reader.fixed()))
-        // No store gets as far as half of the numbers.
+        // A real revision never reaches 2^63.
         let isSound =
             header.revision > .zero && header.revision.rawValue < 1 << 63
             && header.compactRevision <= header.revision

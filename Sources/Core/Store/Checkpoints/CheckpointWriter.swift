@@ -1,9 +1,9 @@
 public import Primitives
 
-/// Writes a frozen keyspace as a checkpoint, one chunk after another.
+/// Writes an immutable copy of a keyspace as a checkpoint, one chunk at a time.
 ///
-/// Equal states give equal bytes. The writer is a value that holds its copy of the keyspace; hand it to
-/// whichever thread has the time.
+/// Equal states produce equal bytes. The writer is a value that owns its copy of the keyspace, so it can run
+/// on any thread.
 public struct CheckpointWriter: Sendable {
     private enum Stage { case header, items, history, times, rows, requests, footer, done }
 
@@ -14,7 +14,7 @@ public struct CheckpointWriter: Sendable {
     /// The key of the last item written.
     private var lastKey: [UInt8] = []
     private var history = HistoryWalk()
-    /// How many records of requests were written.
+    /// The number of request records written.
     private var requestCount = 0
 
     /// Starts a checkpoint of `keyspace`; `configuration` is the one at its applied index, and opaque.
@@ -28,8 +28,8 @@ public struct CheckpointWriter: Sendable {
             compactRevision: keyspace.compactRevision, lastTime: keyspace.lastTime)
     }
 
-    /// The next bytes of the file, nil after the last. A chunk is longer than about 256 KiB only by the
-    /// length of one value.
+    /// Returns the next bytes of the file, or nil at the end. A chunk exceeds about 256 KiB by at most one
+    /// value.
     public mutating func next() -> [UInt8]? {
         switch stage {
         case .header:
@@ -73,7 +73,7 @@ public struct CheckpointWriter: Sendable {
         }
     }
 
-    /// The times of the revisions that have changes, with the numbers of these.
+    /// Writes the time and the number of changes of each revision that has any.
     private static func write(_ events: EventLog, into writer: inout ByteWriter) {
         var place = 0
         var (revision, time): (UInt64, Int64) = (0, 0)
@@ -87,7 +87,7 @@ public struct CheckpointWriter: Sendable {
         }
     }
 
-    /// A block of items after the last one written, nil if there are no more.
+    /// Returns the next block of items, or nil if there are no more.
     private mutating func itemBlock() -> [UInt8]? {
         var lastRecord: Record?
         let (keyspace, key) = (keyspace, lastKey + (lastKey.isEmpty ? [] : [0]))
@@ -110,7 +110,7 @@ public struct CheckpointWriter: Sendable {
         return chunk
     }
 
-    /// A block of rows of coordination after the last one written, nil if there are no more.
+    /// Returns the next block of coordination rows, or nil if there are no more.
     private mutating func rowBlock() -> [UInt8]? {
         var lastRecord: Record?
         let (rows, key) = (keyspace.coordination.rows, lastKey + (lastKey.isEmpty ? [] : [0]))
@@ -128,7 +128,7 @@ public struct CheckpointWriter: Sendable {
         return chunk
     }
 
-    /// A block of records of requests after the last one written, nil if there are no more.
+    /// Returns the next block of request records, or nil if there are no more.
     private mutating func requestBlock() -> [UInt8]? {
         let requests = keyspace.requests
         let end = min(requestCount + CheckpointFormat.requestsPerBlock, requests.count)
@@ -138,8 +138,7 @@ public struct CheckpointWriter: Sendable {
         return block(.requests) { requests.encode(range, into: &$0) }
     }
 
-    /// A block of superseded versions and marks of deletions after the last one written, nil if there are no
-    /// more.
+    /// Returns the next block of superseded versions and tombstones, or nil if there are no more.
     private mutating func historyBlock() -> [UInt8]? {
         var history = history
         let keyspace = keyspace
@@ -164,14 +163,15 @@ public struct CheckpointWriter: Sendable {
         unsafe writer.raw(record.key)
         unsafe writer.raw(record.value)
         if isTyped {
-            // No lease's id holds a zero byte.
+            // Lease ids never contain a zero byte.
             unsafe writer.sized([UInt8](record.lease) + [0] + [UInt8](record.type))
         } else if record.leaseCount > 0 {
             unsafe writer.sized(record.lease)
         }
     }
 
-    /// Frames what `body` writes; nil if it writes nothing, except for times, of which there may be none.
+    /// Frames the output of `body` as a block. Returns nil if it is empty, except for the times block, which
+    /// is always written.
     private mutating func block(
         _ kind: CheckpointFormat.Kind, prefix: [UInt8] = [], _ body: (inout ByteWriter) -> Void
     ) -> [UInt8]? {
@@ -195,7 +195,7 @@ public struct CheckpointWriter: Sendable {
 }
 
 extension CheckpointHeader {
-    /// The contents of the header block.
+    /// Writes the payload of the header block.
     fileprivate func encode(_ keyspace: Keyspace, into writer: inout ByteWriter) {
         writer.fixed(CheckpointFormat.version)
         writer.fixed(cluster.rawValue)

@@ -6,12 +6,12 @@ import Primitives
 /// including rows added later, and nothing that is local to a replica. Nodes of different releases compare
 /// the results: any change to those bytes, even to the size of blocks, needs a new format level.
 public struct KeyspaceHasher: Sendable {
-    /// Nil once the writer has taken over.
+    /// Nil once the keyspace has been passed to the writer.
     private var keyspace: Keyspace?
     private var writer: CheckpointWriter?
     private var hash = WordHash()
 
-    /// Starts with the state as it is now.
+    /// Starts hashing the given state.
     public init(_ keyspace: Keyspace) { self.keyspace = keyspace }
 
     /// Does about one block's worth of work. Returns the digest when the whole state has been read.

@@ -1,14 +1,14 @@
 import Primitives
 
-/// As `ByteReader`, over memory that is lent: it copies nothing and counts no references. Commands and
-/// checkpoints go through it once for each record.
+/// Like `ByteReader`, but over borrowed memory, without copies or reference counting. It is on the hot path
+/// of decoding commands and checkpoints.
 @unsafe struct RawReader {
     private let bytes: UnsafeRawBufferPointer
     private var place = 0
 
     init(_ bytes: UnsafeRawBufferPointer) { unsafe self.bytes = unsafe bytes }
 
-    /// How many bytes are left.
+    /// The number of bytes remaining.
     var count: Int { unsafe bytes.count &- place }
     var isAtEnd: Bool { unsafe count == 0 }
 
@@ -33,7 +33,7 @@ import Primitives
         return unsafe Number(littleEndian: bytes.loadUnaligned(fromByteOffset: place, as: Number.self))
     }
 
-    /// A varint; longer forms than needed and numbers beyond 64 bits are refused.
+    /// Reads a varint. Rejects overlong encodings and values beyond 64 bits.
     @inline(__always) mutating func varint() throws(ByteReaderError) -> UInt64 {
         guard unsafe place < bytes.count, unsafe bytes[place] < 128 else { return try unsafe longVarint() }
         defer { unsafe place &+= 1 }

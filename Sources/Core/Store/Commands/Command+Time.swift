@@ -1,8 +1,8 @@
 public import Primitives
 
 extension Command {
-    /// Puts another time into an encoded command, in place: the leader's, when a follower encoded it. What is
-    /// too short to be a command stays as it is.
+    /// Overwrites the time in an encoded command. The leader uses it for commands that a follower encoded. A
+    /// payload too short to be a command is left unchanged.
     public static func setTime(_ time: WallTime, in payload: inout [UInt8]) {
         guard payload.count >= 25 else { return }
         var rest = UInt64(bitPattern: time.milliseconds)

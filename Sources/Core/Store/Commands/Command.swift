@@ -2,33 +2,33 @@ public import Primitives
 
 /// An entry of the replicated log that changes the store.
 ///
-/// ``encode()`` writes, with numbers as in `ByteWriter`:
+/// ``encode()`` writes this layout, with numbers encoded by `ByteWriter`:
 ///
-/// | offset | bytes | what |
+/// | offset | bytes | content |
 /// |---|---|---|
-/// | 0 | 1 | version of the format: 1 |
+/// | 0 | 1 | format version: 1 |
 /// | 1 | 16 | request id, high and low half, little-endian |
 /// | 17 | 8 | the leader's time, milliseconds since 1970, little-endian |
 /// | 25 | sized | principal, UTF-8 |
 /// | then | 1 | operation: 1 put, 2 delete, 3 delete range, 4 increment, 5 batch, 6 compact, 7 transaction,
-/// | | | 8 put under a lease, 9 coordination, |
+/// | | | 8 put with a lease, 9 coordination, |
 /// | | | 10 idempotency key (sized, then 8 bytes) and another operation, |
-/// | | | 11 fences (their number, 1 to 16, then of each the kind, name and token of what is held) and another
-/// | | | operation, which is none of 10 and 11 |
+/// | | | 11 fences (a count of 1 to 16, then each lock's kind, name and token) and another
+/// | | | operation, which must not be 10 or 11 |
 /// | then | | the operation's fields, to the end |
 public struct Command: Sendable, Equatable {
     /// Identifies the client's request.
     public var requestID: RequestID
     /// The leader's time when it proposed the command.
     public var time: WallTime
-    /// Who asked, empty if nobody was authenticated.
+    /// The principal that sent the request, or empty if it was unauthenticated.
     public var principal: String
-    /// What to do.
+    /// The operation to apply.
     public var operation: Operation
-    /// By what the request is recognised if it comes again.
+    /// The key that identifies retries of the request.
     public var once: OnceKey?
 
-    /// Makes a command.
+    /// Creates a command.
     public init(
         requestID: RequestID, time: WallTime, operation: Operation, principal: String = "",
         once: OnceKey? = nil
@@ -42,7 +42,7 @@ public struct Command: Sendable, Equatable {
 
     static let formatVersion: UInt8 = 1
 
-    /// The command in its binary form.
+    /// Returns the command's binary encoding.
     public func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 64 + principal.utf8.count + operation.payloadCount)
         writer.byte(Command.formatVersion)
@@ -59,7 +59,7 @@ public struct Command: Sendable, Equatable {
         return writer.take()
     }
 
-    /// Reads the binary form; nothing but what ``encode()`` writes is accepted.
+    /// Decodes a command. Accepts only what ``encode()`` can produce.
     public init(decoding payload: [UInt8]) throws(CommandError) {
         let result = unsafe payload.withUnsafeBytes { bytes in
             Result { () throws(CommandError) in
@@ -79,8 +79,8 @@ public struct Command: Sendable, Equatable {
         self = try result.get()
     }
 
-    /// The request id of an encoded command, without decoding the rest; nil if it is too short to have one
-    /// or of another version.
+    /// Returns the request id of an encoded command without decoding the rest. Returns nil if the payload is
+    /// too short or has another version.
     public static func requestID(of payload: [UInt8]) -> RequestID? {
         guard payload.count >= 25, payload[0] == formatVersion else { return nil }
         return unsafe payload.withUnsafeBytes { bytes in
@@ -113,17 +113,17 @@ extension LeaseChoice: Coded {
     }
 }
 
-/// The bytes are not those of a command.
+/// An error in decoding a command.
 public enum CommandError: Error, Equatable, Sendable {
-    /// They end too early, hold what the encoder never writes, or break the format's limits.
+    /// The bytes are truncated, invalid or beyond the format's limits.
     case malformed
-    /// A later version of the format.
+    /// The format version is not supported.
     case unknownVersion(UInt8)
-    /// An operation this version does not know.
+    /// The operation code is not known to this release.
     case unknownOperation(UInt8)
 }
 
-/// The numbers of the operations in the binary form. They are never given to another operation.
+/// The operation codes of the binary encoding. They must never be reused.
 enum OperationCode: UInt8 {
     case put = 1
     case delete = 2
@@ -134,18 +134,18 @@ enum OperationCode: UInt8 {
     case transaction = 7
     case leasedPut = 8
     case coordinate = 9
-    /// An idempotency key and the request's fingerprint; then the operation's own code.
+    /// An idempotency key and the request's fingerprint, followed by another operation.
     case once = 10
-    /// Fences; then the code of the operation that they stand before.
+    /// Fences, followed by the operation that they guard.
     case fenced = 11
-    /// A content type; then the code of the put whose value has it.
+    /// A content type, followed by the put that it applies to.
     case typed = 12
-    /// As a batch, with the content type of each value, which may be empty.
+    /// A batch with a content type, possibly empty, for each value.
     case typedBatch = 13
 }
 
 extension Operation {
-    /// About how many bytes the keys and values have.
+    /// The approximate size of the keys and values in bytes.
     public var payloadCount: Int {
         switch self {
         case .put(let key, let value, _, _), .leasedPut(let key, let value, _, _, _):
@@ -218,8 +218,8 @@ extension Operation {
         }
     }
 
-    /// A byte whose lowest two bits say the kind of guard and whose others are flags; then the revision
-    /// that the guard compares with, if it does.
+    /// Writes a byte with the kind of precondition in its lowest two bits and flags in the others, followed
+    /// by the expected revision if there is one.
     private func encode(_ condition: Guard?, flags: UInt8, into writer: inout ByteWriter) {
         switch condition {
         case nil: writer.byte(flags)

@@ -1,7 +1,7 @@
 import Primitives
 
-// The one decoder of commands. It lends out parts of the payload instead of copying them, so that applying
-// a put copies its value once, into the record.
+// The only command decoder. It borrows from the payload instead of copying, so that a put copies its value
+// only once, into the record.
 
 /// A decoded command whose keys and values point into the payload.
 @unsafe struct CommandView: ~Copyable {
@@ -10,12 +10,12 @@ import Primitives
     let principal: UnsafeRawBufferPointer
     let operation: OperationView
     let once: OnceKey?
-    /// The content type of the value that is put, if it is known.
+    /// The content type of the value to put, if any.
     let type: UnsafeRawBufferPointer?
-    /// The tokens that must be current for the operation to be carried out.
+    /// The fencing tokens that must be current for the operation to be applied.
     let fences: [Fence]
 
-    /// Reads all of `payload`, so that nothing of a malformed command is ever carried out.
+    /// Parses all of `payload` up front, so that a malformed command is never partly applied.
     init(_ payload: UnsafeRawBufferPointer) throws(CommandError) {
         do {
             unsafe self = try unsafe CommandView(parsing: payload)
@@ -69,27 +69,27 @@ import Primitives
         unsafe self.fences = fences
     }
 
-    /// A content type; nil if it is empty.
+    /// Reads a content type. Returns nil if it is empty.
     fileprivate static func readType(
         _ reader: inout RawReader
     ) throws(ByteReaderError) -> UnsafeRawBufferPointer? {
         let type = try unsafe reader.sized(upTo: Limits.typeBytes)
-        // As in a header (RFC 9110, section 5.5), without anything beyond ASCII.
+        // A header field value (RFC 9110, section 5.5), restricted to ASCII.
         guard unsafe type.allSatisfy({ 32...126 ~= $0 }) else { throw .malformed }
         return unsafe type.isEmpty ? nil : type
     }
 
-    /// Whether bytes are UTF-8. Names are ASCII as a rule, which is much cheaper to see.
+    /// Returns whether the bytes are valid UTF-8. Names are usually ASCII, which is much cheaper to check.
     private static func isText(_ bytes: UnsafeRawBufferPointer) -> Bool {
         if unsafe bytes.allSatisfy({ $0 < 128 }) { return true }
         return unsafe String(validating: bytes, as: UTF8.self) != nil
     }
 }
 
-/// A write of a batch, pointing into the payload.
+/// A put whose key and value point into the payload.
 @unsafe struct PutView {
     let key, value: UnsafeRawBufferPointer
-    /// The value's content type, if it is known.
+    /// The value's content type, if any.
     var type: UnsafeRawBufferPointer?
 }
 
@@ -105,7 +105,7 @@ import Primitives
     case leasedPut(PutView, guard: Guard?, returnPrevious: Bool, lease: LeaseChoice)
     case coordinate(CoordinationCommand)
 
-    /// Reads what follows the code; `type` is the content type of what is put.
+    /// Reads the fields after the operation code. `type` is the content type of a put's value.
     init(
         _ code: OperationCode, type: UnsafeRawBufferPointer?, _ reader: inout RawReader
     ) throws(ByteReaderError) {
@@ -137,7 +137,7 @@ import Primitives
                 if code == .typedBatch { unsafe put.type = unsafe try CommandView.readType(&reader) }
                 unsafe puts.append(put)
             }
-            // Without any type it would have been written as a plain batch.
+            // A batch without any content type must be encoded as a plain batch.
             guard unsafe code == .batch || puts.contains(where: { unsafe $0.type != nil }) else {
                 throw .malformed
             }
@@ -164,7 +164,7 @@ import Primitives
         }
     }
 
-    /// Reads what is left, to the end, as the one thing that it is.
+    /// Decodes all remaining bytes as a single value.
     private static func readRest<Value>(
         _ reader: inout RawReader, _ read: (inout ByteReader) throws(ByteReaderError) -> Value
     ) throws(ByteReaderError) -> Value {
@@ -200,7 +200,7 @@ import Primitives
         }
     }
 
-    /// The operation with bytes of its own.
+    /// Returns the operation with its keys and values copied.
     consuming func copied() -> Operation {
         switch unsafe consume self {
         case .put(let put, let condition, let returnPrevious):

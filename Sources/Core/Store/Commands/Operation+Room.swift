@@ -1,11 +1,12 @@
 import Primitives
 
-// Which commands need room. Nothing here changes what a command does: the state never refuses one for want of
-// memory or disk, since that differs from node to node. Who takes writes decides, before they are proposed.
+// Classifies commands by whether they consume space. This does not affect how they are applied: free memory
+// and disk space differ between nodes, so the state machine never rejects a command for lack of them. The
+// node that accepts a write decides before proposing it.
 
 extension Operation {
-    /// Whether it adds to what is stored. Nothing that deletes does, nor what ends, hands back or finishes
-    /// something, nor what keeps alive what is there: these must go on when there is no room.
+    /// Whether the operation adds to the stored data. Operations that delete, release, finish or renew
+    /// something do not count, because they must keep working when space runs out.
     public var needsRoom: Bool {
         switch self {
         case .put, .increment, .batch, .leasedPut: true
@@ -18,7 +19,7 @@ extension Operation {
 }
 
 extension Command {
-    /// Whether an encoded command adds to what is stored; so does what can't be read.
+    /// Returns whether an encoded command adds to the stored data. True if it cannot be decoded.
     public static func needsRoom(encoded payload: [UInt8]) -> Bool {
         (try? Command(decoding: payload))?.operation.needsRoom ?? true
     }
@@ -46,10 +47,10 @@ extension CoordinationCommand {
     }
 }
 
-// MARK: - The reserve
+// MARK: - Memory reserve
 
 extension Operation {
-    /// About the bytes that the operation adds to the state.
+    /// The approximate number of bytes that the operation adds to the state.
     package var storedBytes: Int {
         switch self {
         case .coordinate(.act(let action)): return action.value.storedBytes
@@ -70,13 +71,14 @@ extension CoordinationCommand {
 }
 
 extension Keyspace {
-    /// Whether an operation that needs no room can still make the state grow. Such operations finish work, so
-    /// they go on when memory is full, but only until the memory that a node keeps free runs out too.
+    /// Returns whether an operation can grow the state although `consumesSpace` is false. Such operations
+    /// finish work, so they are accepted when memory is full, but only until the node's memory reserve runs
+    /// out too.
     package func usesReserve(_ operation: Operation) -> Bool {
         switch operation {
         case .fenced(_, let operation): usesReserve(operation)
         case .coordinate(.act(let action)): action.value.usesReserve(in: self)
-        // With a budget, a new record of a cache evicts an old one.
+        // With a budget, a new cache record evicts an old one.
         case .coordinate(.cancel): !coordination.budget.isSet
         default: false
         }

@@ -1,6 +1,6 @@
 public import Primitives
 
-/// What must hold of a key for a command to change anything (RFC 9110, section 13).
+/// A condition on a key that must hold for a command to take effect (RFC 9110, section 13).
 public enum Guard: Sendable, Equatable {
     /// The key exists and was last written at this revision (`If-Match: "42"`).
     case revision(Revision)
@@ -15,9 +15,9 @@ public struct BatchPut: Sendable, Equatable {
     /// The key; never empty.
     public var key: [UInt8]
     package var value: [UInt8]
-    /// Its content type, if that is known.
+    /// The value's content type, if any.
     public var type: String?
-    /// Makes the write.
+    /// Creates a write.
     public init(key: [UInt8], value: [UInt8], type: String? = nil) {
         self.key = key
         self.value = value
@@ -25,36 +25,36 @@ public struct BatchPut: Sendable, Equatable {
     }
 }
 
-/// What a command does. All changes of one operation carry one revision, or none happens.
+/// The operation of a command. It is atomic, and all its changes share one revision.
 public enum Operation: Sendable, Equatable {
     /// Writes a value.
     case put(key: [UInt8], value: [UInt8], guard: Guard?, returnPrevious: Bool)
-    /// Deletes a key. An absent key is no error unless `mustExist`; it changes nothing then.
+    /// Deletes a key. A missing key is an error only if `mustExist` is set.
     case delete(key: [UInt8], guard: Guard?, returnPrevious: Bool, mustExist: Bool)
     /// Deletes every key of a range at one revision.
     case deleteRange(KeyRange)
-    /// Adds to a value that is decimal text of an `Int64`; an absent key counts as 0.
+    /// Adds to a value that holds an `Int64` in decimal. A missing key counts as 0.
     case increment(key: [UInt8], by: Int64)
-    /// Writes many values at one revision. With `createOnly` keys that exist are left alone.
-    /// If a key comes twice, its last value is written once (its first with `createOnly`).
+    /// Writes many values at one revision. `createOnly` skips existing keys. A repeated key is written once,
+    /// with its last value (its first with `createOnly`).
     case batch([BatchPut], createOnly: Bool)
-    /// Gives up the history below a revision.
+    /// Discards the history below a revision.
     case compact(Revision)
     /// Reads and writes that depend on conditions.
     case transaction(Transaction)
-    /// Writes a value under a lease.
+    /// Writes a value and attaches its key to a lease.
     case leasedPut(key: [UInt8], value: [UInt8], guard: Guard?, returnPrevious: Bool, lease: LeaseChoice)
-    /// Whatever is not about keys and values.
+    /// A command on leases, locks, queues or other state outside the key-value store.
     case coordinate(CoordinationCommand)
-    /// A put, leased or not, of a value with this content type.
+    /// Wraps a put, with or without a lease, to set the value's content type.
     indirect case typed(String, Operation)
-    /// Another operation, which is refused unless these tokens are current when it is applied: 1 to
-    /// ``Limits/fenceCount``. Not nested.
+    /// Wraps an operation that is rejected unless these fencing tokens (1 to ``Limits/fenceCount``) are
+    /// current when it is applied. Cannot be nested.
     indirect case fenced([Fence], Operation)
 }
 
 extension Operation {
-    /// The same without content types, for members that don't know them.
+    /// The operation without content types, for members that do not support them.
     public var withoutTypes: Operation {
         switch self {
         case .typed(_, let operation): operation
@@ -66,32 +66,32 @@ extension Operation {
     }
 }
 
-/// The lease that a key is put under.
+/// The lease that a put attaches its key to.
 public enum LeaseChoice: Sendable, Equatable {
-    /// The one with this id.
+    /// The lease with this id.
     case existing(String)
-    /// The one that it is under already, if any.
+    /// The key's current lease, if any.
     case kept
-    /// One of its own, of so many milliseconds, which ends when the key is deleted or written again.
+    /// A new private lease with this time to live. It is revoked when the key is deleted or overwritten.
     case own(milliseconds: Int64)
 }
 
-/// What a put did.
+/// The result of a put.
 public struct PutOutcome: Sendable, Equatable {
     /// The revision of the write.
     public let revision: Revision
-    /// The revision that made the key.
+    /// The revision at which the key was created.
     public let createRevision: Revision
-    /// How many times the key was written since it was made.
+    /// The number of writes to the key since it was created.
     public let version: UInt64
     /// Whether the key did not exist before.
     public var created: Bool { version == 1 }
-    /// What was there before, if asked for.
+    /// The previous item, if it was requested.
     public let previous: Item?
-    /// The lease that the key is under.
+    /// The lease that the key is attached to.
     public let lease: String?
 
-    /// Makes the outcome.
+    /// Creates an outcome.
     public init(
         revision: Revision, createRevision: Revision, version: UInt64, previous: Item? = nil,
         lease: String? = nil
@@ -104,69 +104,68 @@ public struct PutOutcome: Sendable, Equatable {
     }
 }
 
-/// What became of one write of a batch.
+/// The result of one write in a batch.
 public enum BatchResult: Sendable, Equatable {
     /// Written at this revision.
     case put(Revision)
-    /// Left alone, since the key existed and the batch was to create only.
+    /// Skipped, because the key exists and the batch is create-only.
     case exists
 }
 
-/// What applying a command did. Every replica gets the same.
+/// The result of applying a command. It is identical on every replica.
 public enum Outcome: Sendable, Equatable {
     /// A value was written.
     case put(PutOutcome)
-    /// `count` keys were deleted; with zero the revision is the store's unchanged one.
+    /// `count` keys were deleted. If there were none, the revision is unchanged.
     case deleted(count: Int, revision: Revision, previous: Item?)
-    /// A number was raised to `value`.
+    /// A counter was incremented to `value`.
     case incremented(value: Int64, revision: Revision, version: UInt64)
     /// The results in the order of the batch; the revision is unchanged if nothing was written.
     case batch([BatchResult], revision: Revision)
-    /// History below this revision is gone.
+    /// History below this revision was discarded.
     case compacted(Revision)
-    /// A transaction chose a branch and carried it out; the revision is unchanged if nothing was written.
+    /// A transaction executed one of its branches. The revision is unchanged if nothing was written.
     case transaction(TransactionOutcome, revision: Revision)
-    /// What had come of the same request before, which was this one.
+    /// The stored outcome of `original`, an earlier request with the same idempotency key.
     indirect case replayed(Outcome, original: RequestID)
-    /// What a command that is not about keys and values did. It stands apart, since it is more than all
-    /// others hold.
+    /// The result of a coordination command. Indirect, because its payload is larger than the others.
     indirect case coordinated(CoordinationOutcome)
-    /// Nothing was changed. It stands apart for the same reason.
+    /// The command was rejected and changed nothing. Indirect for the same reason.
     indirect case refused(Refusal)
 }
 
-/// Why a command changed nothing.
+/// The reason that a command was rejected.
 public enum Refusal: Error, Sendable, Equatable {
-    /// The guard does not hold; `current` is the key's revision, nil if it does not exist.
+    /// The precondition failed. `current` is the key's revision, or nil if the key does not exist.
     case preconditionFailed(current: Revision?)
     /// The key to delete does not exist.
     case keyNotFound
-    /// The value to increment is not the decimal text of an `Int64`.
+    /// The value to increment is not an `Int64` in decimal.
     case notAnInteger
     /// The sum does not fit an `Int64`.
     case overflow
     /// The revision to compact to is already compacted.
     case compacted(compact: Revision, current: Revision)
-    /// The revision to compact to is not reached yet.
+    /// The revision to compact to is in the future.
     case futureRevision(current: Revision)
-    /// A transaction can't be carried out.
+    /// A transaction was rejected.
     case transaction(TransactionRefusal)
-    /// What is not about keys and values can't be carried out.
+    /// A coordination command was rejected.
     case coordination(CoordinationRefusal)
-    /// The token of a fence is not current; `current` is that of the longest holder, nil if there is none.
+    /// A fencing token is stale. `current` is the token of the oldest holder, or nil if there is none.
     case fenceStale(Fence, current: UInt64?)
-    /// The request was cancelled before it came.
+    /// The request was cancelled before it was applied.
     case cancelled
-    /// The idempotency key belongs to another request.
+    /// The idempotency key was already used for a different request.
     case keyReused
-    /// The bytes are not those of a command, or its key or value breaks the format's limits.
+    /// The command cannot be decoded, or its key or value exceeds the format's limits.
     case malformedCommand
 }
 
-/// Why a read cannot be answered.
+/// The reason that a read at a revision failed.
 public enum ReadError: Error, Sendable, Equatable {
-    /// The revision's history is gone: `compact` is the oldest that can be read.
+    /// The revision has been compacted. `compact` is the oldest readable revision.
     case compacted(compact: Revision, current: Revision)
-    /// The revision is not reached yet.
+    /// The revision is in the future.
     case future(current: Revision)
 }

@@ -1,16 +1,16 @@
 import Primitives
 
-// The binary form of transactions, a part of that of commands:
+// The binary encoding of transactions, as embedded in commands:
 //
 //   transaction: count of conditions, conditions, count of steps, steps, bool "else", [count of steps, steps]
 //   condition:   kind (1 value, 2 revision, 3 create revision, 4 version, 5 count), comparison,
-//                key or range (as in a deletion of a range), value (sized) or number (varint);
-//                kind (6 lease of a key, 7 lease, 8 held), comparison (0 wanted, 1 not wanted),
+//                key or range (as in a range deletion), value (sized) or number (varint);
+//                kind (6 lease of a key, 7 lease, 8 held), comparison (0 expected, 1 negated),
 //                key and id, id (sized), or fence
 //   step:        kind (1 put, 2 delete, 3 delete range, 4 increment, 5 get, 6 list, 7 transaction,
-//                8 enqueue, 9 acknowledge, 10 put under a lease), fields
+//                8 enqueue, 9 acknowledge, 10 put with a lease), fields
 
-/// What is left of the limits while a transaction is read.
+/// The steps, conditions and nesting depth still allowed while a transaction is decoded.
 private struct Budget {
     var steps = Transaction.stepCount
     var conditions = Transaction.stepCount
@@ -18,7 +18,7 @@ private struct Budget {
 }
 
 extension Transaction {
-    /// Whether the binary form can express it: within the limits of steps, conditions, depth and lists.
+    /// Whether the transaction is within the encoding's limits on steps, conditions, depth and list size.
     public var isEncodable: Bool {
         var budget = Budget()
         return fits(&budget)
@@ -44,7 +44,7 @@ extension Transaction {
 
     // MARK: - Writing
 
-    /// About how many bytes the keys and values have.
+    /// The approximate size of the keys and values in bytes.
     var payloadCount: Int {
         (then + (otherwise ?? [])).reduce(32 * conditions.count) { sum, step in
             switch step {
@@ -292,7 +292,7 @@ extension RawReader {
         return unsafe [UInt8](key)
     }
 
-    /// A lease's id, or the empty one.
+    /// Reads a lease id, which may be empty if `allowEmpty` is set.
     fileprivate mutating func leaseID(orNone: Bool) throws(ByteReaderError) -> String {
         let bytes = try unsafe sized(upTo: Limits.leaseIDBytes)
         guard let id = unsafe String(validating: bytes, as: UTF8.self),

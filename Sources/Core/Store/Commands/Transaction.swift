@@ -1,29 +1,30 @@
-/// Reads and writes that happen together or not at all, depending on what the store holds: Sinfonia's
-/// minitransaction (SOSP 2007) in the form that etcd gave it.
+/// A conditional, atomic group of reads and writes: Sinfonia's minitransaction (SOSP 2007), as in etcd's
+/// `Txn`.
 ///
-/// All conditions, nested ones too, are evaluated on the state before the transaction. The writes that are
-/// chosen carry one revision and never touch a key twice; a read sees what the steps before it have written.
+/// All conditions, including nested ones, are evaluated on the state before the transaction. The writes share
+/// one revision and never change a key twice. A read sees the writes of earlier steps.
 public struct Transaction: Sendable, Equatable {
-    /// What must hold, all of it; holds if empty.
+    /// The conditions, all of which must hold. An empty list always holds.
     public var conditions: [Condition]
-    /// What is done then.
+    /// The steps to execute if the conditions hold.
     public var then: [Step]
-    /// What is done else. Nil: a transaction is refused then, and a nested one does nothing.
+    /// The steps to execute otherwise. If nil, a top-level transaction is rejected and a nested one does
+    /// nothing.
     public var otherwise: [Step]?
 
-    /// Makes a transaction.
+    /// Creates a transaction.
     public init(conditions: [Condition] = [], then: [Step], otherwise: [Step]? = nil) {
         self.conditions = conditions
         self.then = then
         self.otherwise = otherwise
     }
 
-    /// A comparison of what is there with what is given, in this order.
+    /// A comparison operator, with the stored value on the left and the supplied value on the right.
     public enum Comparison: UInt8, Sendable, Equatable, CaseIterable {
         case equal = 0
         case notEqual, less, atMost, greater, atLeast
 
-        /// Whether it holds.
+        /// Evaluates the comparison on numbers.
         public func holds(_ found: UInt64, _ given: UInt64) -> Bool {
             switch self {
             case .equal: found == given
@@ -35,59 +36,60 @@ public struct Transaction: Sendable, Equatable {
             }
         }
 
-        /// Whether it holds in the order of bytes, a prefix before what goes on.
+        /// Evaluates the comparison on bytes, in lexicographic order.
         public func holds(_ found: [UInt8], _ given: [UInt8]) -> Bool {
             if found == given { return holds(0, 0) }
             return found.lexicographicallyPrecedes(given) ? holds(0, 1) : holds(1, 0)
         }
     }
 
-    /// Something that holds or not. The numbers of a key that does not exist are 0; no comparison of its
-    /// value holds.
+    /// A condition of a transaction. For a missing key, the revisions and version are 0 and every value
+    /// comparison fails.
     public enum Condition: Sendable, Equatable {
-        /// The key's value compares like this.
+        /// Compares the key's value.
         case value(key: [UInt8], Comparison, [UInt8])
-        /// The revision of the key's last write does.
+        /// Compares the revision of the key's last write.
         case revision(key: [UInt8], Comparison, UInt64)
-        /// The revision that made the key does.
+        /// Compares the revision at which the key was created.
         case createRevision(key: [UInt8], Comparison, UInt64)
-        /// The number of writes since the key was made does.
+        /// Compares the number of writes since the key was created.
         case version(key: [UInt8], Comparison, UInt64)
-        /// The number of keys in a range does.
+        /// Compares the number of keys in a range.
         case count(KeyRange, Comparison, UInt64)
-        /// The key is under the lease with this id, or it is not. One that is under none, or that does not
-        /// exist, is under that with the empty id.
+        /// Tests whether the key is attached to this lease. The empty id matches a key that is missing or has
+        /// no lease.
         case lease(key: [UInt8], String, isWanted: Bool)
-        /// There is a lease with this id, or there is none.
+        /// Tests whether the lease exists.
         case leaseExists(String, isWanted: Bool)
-        /// The fence's token is current, or it is not.
+        /// Tests whether the fencing token is current.
         case held(Fence, isWanted: Bool)
     }
 
-    /// Something that is done.
+    /// One operation in a transaction.
     public indirect enum Step: Sendable, Equatable {
         /// Writes a value.
         case put(key: [UInt8], value: [UInt8], returnPrevious: Bool)
-        /// Deletes a key; an absent one is no error.
+        /// Deletes a key. A missing key is not an error.
         case delete(key: [UInt8], returnPrevious: Bool)
         /// Deletes all keys of a range.
         case deleteRange(KeyRange)
-        /// Adds to a value that is decimal text of an `Int64`; an absent key counts as 0.
+        /// Adds to a value that holds an `Int64` in decimal. A missing key counts as 0.
         case increment(key: [UInt8], by: Int64)
         /// Reads a key.
         case get(key: [UInt8])
         /// Reads the first keys of a range, at most `limit`.
         case list(KeyRange, limit: Int)
-        /// Goes on with the steps that the conditions of another transaction choose.
+        /// Executes a nested transaction.
         case transaction(Transaction)
         /// Adds a message to a queue.
         case enqueue(queue: String, NewMessage)
-        /// A message was dealt with.
+        /// Acknowledges a queue message.
         case acknowledge(queue: String, Receipt)
-        /// Writes a value under a lease. The key has at most ``Limits/leasedKeyBytes`` bytes.
+        /// Writes a value and attaches its key to a lease. The key is limited to ``Limits/leasedKeyBytes``
+        /// bytes.
         case leasedPut(key: [UInt8], value: [UInt8], returnPrevious: Bool, lease: LeaseChoice)
 
-        /// The keys that the step writes, nil if it writes none by itself.
+        /// The keys that this step writes directly, or nil if there are none.
         var written: KeyRange? {
             switch self {
             case .put(let key, _, _), .delete(let key, _), .increment(let key, _),
@@ -99,14 +101,15 @@ public struct Transaction: Sendable, Equatable {
         }
     }
 
-    /// No transaction has more steps than this, all branches and nested ones counted; nor more conditions. A
-    /// limit of the binary format.
+    /// The maximum number of steps, and of conditions, including all branches and nested transactions. Fixed
+    /// by the binary format.
     public static let stepCount = 128
-    /// Transactions are not nested deeper than this, the outermost counted. A limit of the binary format.
+    /// The maximum nesting depth, including the outermost transaction. Fixed by the binary format.
     public static let depth = 8
-    /// No step reads more keys of a range than this. A limit of the binary format.
+    /// The maximum number of keys that a list step reads. Fixed by the binary format.
     public static let listCount = 1000
-    /// All that the steps of a transaction read has at most this many bytes, or it is refused.
+    /// The maximum total size of the data that a transaction reads. A transaction that reads more is
+    /// rejected.
     public static let readBytes = 8 << 20
 
     /// Whether no step of any branch writes.
@@ -120,8 +123,8 @@ public struct Transaction: Sendable, Equatable {
         }
     }
 
-    /// A key that two steps write which may both be carried out; nil if there is none. Such a transaction is
-    /// refused, since all its writes carry one revision, and a revision changes a key once.
+    /// A key that one execution could write twice, or nil if there is none. Such a transaction is rejected,
+    /// because its writes share one revision and a revision changes a key only once.
     public var overlap: [UInt8]? {
         for branch in [then, otherwise ?? []] {
             if let key = Self.overlap(in: branch) { return key }
@@ -133,7 +136,7 @@ public struct Transaction: Sendable, Equatable {
         var ranges: [KeyRange] = []
         for step in branch {
             if case .transaction(let nested) = step, let key = nested.overlap { return key }
-            // The branches of a nested transaction exclude each other, so these may overlap among themselves.
+            // The branches of a nested transaction are mutually exclusive, so they may overlap each other.
             let added = step.writes
             for range in added {
                 for other in ranges where range.overlaps(other) {
@@ -147,7 +150,7 @@ public struct Transaction: Sendable, Equatable {
 }
 
 extension Transaction.Step {
-    /// All that the step may write.
+    /// All key ranges that the step may write, including those of nested steps.
     fileprivate var writes: [KeyRange] {
         guard case .transaction(let nested) = self else { return written.map { [$0] } ?? [] }
         return (nested.then + (nested.otherwise ?? [])).flatMap(\.writes)
@@ -155,7 +158,7 @@ extension Transaction.Step {
 }
 
 extension KeyRange {
-    /// Whether there may be a key in both.
+    /// Returns whether the ranges intersect.
     func overlaps(_ other: KeyRange) -> Bool {
         if isEmpty || other.isEmpty { return false }
         let begins = end.map { other.start.lexicographicallyPrecedes($0) } ?? true
@@ -164,18 +167,18 @@ extension KeyRange {
     }
 }
 
-/// What a transaction did.
+/// The result of a transaction.
 public struct TransactionOutcome: Sendable, Equatable {
     /// Whether all conditions held.
     public let succeeded: Bool
-    /// What the chosen steps did, in their order; empty if there was nothing to choose.
+    /// The results of the executed steps, in order. Empty if no branch was executed.
     public let results: [Result]
     /// The conditions that did not hold.
     public let failed: [FailedCondition]
 
-    /// What a step did.
+    /// The result of one step.
     public indirect enum Result: Sendable, Equatable {
-        /// A write, told like that of a command by itself.
+        /// A write, with the same outcome as the standalone command.
         case wrote(Outcome)
         /// The key that was read, nil if it does not exist.
         case item(Item?)
@@ -185,7 +188,7 @@ public struct TransactionOutcome: Sendable, Equatable {
         case transaction(TransactionOutcome)
     }
 
-    /// Makes the outcome.
+    /// Creates an outcome.
     public init(succeeded: Bool, results: [Result], failed: [FailedCondition] = []) {
         self.succeeded = succeeded
         self.results = results
@@ -195,17 +198,18 @@ public struct TransactionOutcome: Sendable, Equatable {
 
 /// A condition that did not hold.
 public struct FailedCondition: Sendable, Equatable {
-    /// Its place among the conditions of its transaction.
+    /// The index of the condition in its transaction.
     public let index: Int
-    /// What was found: a revision, version or count, or the token with which something is held instead; nil
-    /// for a value or a lease, and for what nobody holds.
+    /// The actual revision, version or count, or the current fencing token. Nil for a value or lease
+    /// condition, and for a lock without a holder.
     public let found: UInt64?
-    /// The revision of the key's last write, 0 if it does not exist; nil for what is not about a key.
+    /// The revision of the key's last write, or 0 if the key does not exist. Nil if the condition is not on a
+    /// key.
     public let revision: UInt64?
-    /// The id of the lease that the key is under; nil for another condition, or if it is under none.
+    /// The id of the key's lease. Nil if it has none, or for other conditions.
     public let lease: String?
 
-    /// Makes the description.
+    /// Creates a failed condition.
     public init(index: Int, found: UInt64?, revision: UInt64?, lease: String? = nil) {
         self.index = index
         self.found = found
@@ -214,28 +218,27 @@ public struct FailedCondition: Sendable, Equatable {
     }
 }
 
-/// Why a transaction changed nothing.
+/// The reason that a transaction was rejected.
 public enum TransactionRefusal: Sendable, Equatable {
-    /// Not all conditions hold, and there is no other branch.
+    /// A condition failed and there is no else branch.
     case conditionsFailed([FailedCondition])
     /// Two steps would write this key.
     case overlap(key: [UInt8])
-    /// The step at this place, counted through the chosen branches from the outermost transaction on, can't
-    /// be carried out.
+    /// A step failed. The path has its index in the executed branch at each nesting level, outermost first.
     case step(at: [Int], StepRefusal)
     /// The steps read more than ``Transaction/readBytes``.
     case tooMuchRead
 }
 
-/// Why a step can't be carried out.
+/// The reason that a step failed.
 public enum StepRefusal: Sendable, Equatable {
-    /// The value to increment is not the decimal text of an `Int64`.
+    /// The value to increment is not an `Int64` in decimal.
     case notAnInteger
     /// The sum does not fit an `Int64`.
     case overflow
-    /// What is asked of a queue can't be done.
+    /// A queue operation was rejected.
     case queue(QueueRefusal)
-    /// There is no room for more messages or leases in the store.
+    /// The store has no space for more messages or leases.
     case full
     /// There is no lease with this id.
     case leaseNotFound(String)

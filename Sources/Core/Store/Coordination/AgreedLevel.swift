@@ -1,6 +1,6 @@
 public import Primitives
 
-// The level of forms that the cluster has agreed upon: a row of the state, so that a checkpoint carries it.
+// The format level that the cluster has agreed on. It is stored as a row, so checkpoints include it.
 
 extension FormatLevel: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
@@ -12,12 +12,13 @@ extension FormatLevel: Coded {
 }
 
 extension Keyspace {
-    /// Raises the level; it never falls, since forms of the present one may be in the log already.
+    /// Raises the level. It never decreases, because the log may already contain entries in the current
+    /// format.
     mutating func agree(on level: FormatLevel) -> Outcome {
         if level > agreedLevel {
             coordination.set(RowKey(.agreedLevel), level)
             agreedLevel = level
-            // Their permissions were worked out by the rules of the old level.
+            // The cached permissions were resolved by the rules of the old level.
             recentPrincipals = []
         }
         return .coordinated(.agreedLevel(agreedLevel))

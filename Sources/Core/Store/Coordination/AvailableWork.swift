@@ -1,6 +1,6 @@
 extension Keyspace {
-    /// False if no claim that waits at this row can succeed, whatever its worker. Saves asking for each of
-    /// thousands of idle workers.
+    /// Returns false if no claim that waits on this row can succeed for any worker. This avoids a separate
+    /// check for each of thousands of idle workers.
     public func mayHaveWork(at row: RowKey) -> Bool {
         switch row.kind {
         case .taskLane:

@@ -1,27 +1,28 @@
 public import Primitives
 
-// The commands of coordination and their binary form, a part of that of commands:
+// Coordination commands and their binary encoding, as embedded in `Command`:
 //
-//   family (1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 announcements, 8 tasks, 10 locks
-//   and the like, 11 participants, 12 groups, 13 jobs, 50 history, 51 level, 52 members, 53 users), then its
-//   own form
+//   family (1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 announcements, 8 tasks, 10
+//   locks,
+//   11 participants, 12 groups, 13 jobs, 50 history, 51 level, 52 members, 53 users), then the family's
+//   own encoding
 
-/// What a command does to the state besides keys and values. It stands apart, or each put would be as large.
+/// A command on state other than keys and values. Indirect, so that it does not increase the size of every
+/// put.
 public indirect enum CoordinationCommand: Sendable, Equatable {
-    /// What the leader says about timers.
+    /// A timer command from the leader.
     case timers(TimerCommand)
-    /// Whoever sent this request no longer waits for its outcome, nor wants what came of it: it gives up its
-    /// place in a queue, or gives back what it holds.
+    /// The client has given up on this request. It leaves the wait queue, or releases whatever it acquired.
     case abandon(RequestID)
-    /// How much history is kept from now on.
+    /// Sets the history retention.
     case history(HistoryCommand)
-    /// All members can read this level of forms.
+    /// Records that all members support this format level.
     case agree(FormatLevel)
-    /// Makes the outcome of a request certain: if it was not carried out by now, it never will be.
+    /// Settles the outcome of a request: if it has not been applied yet, it never will be.
     case cancel(RequestName)
-    /// What is a value of its own.
+    /// A command that is implemented as an `Action`.
     case act(AnyAction)
-    /// Something is said to all nodes.
+    /// Broadcasts a message to all nodes.
     case announce(Announcement)
 
     private enum Family: UInt8 {
@@ -85,69 +86,69 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
     }
 }
 
-/// What a command of coordination did. Every replica gets the same.
+/// The result of a coordination command. It is identical on every replica.
 public enum CoordinationOutcome: Sendable, Equatable {
-    /// So many of the named timers still ran.
+    /// The number of the named timers that were still running.
     case timers(Int)
-    /// What became of a lease.
+    /// The result of a lease command.
     case lease(LeaseOutcome)
-    /// Whether the request that was given up still waited or held something.
+    /// Whether the abandoned request was still waiting or holding something.
     case abandoned(Bool)
-    /// How much history is kept from now on.
+    /// The new history retention.
     case historyBounds(HistoryBounds)
-    /// The level of forms that may be used from now on.
+    /// The format level now in effect.
     case agreedLevel(FormatLevel)
-    /// What is known of a request that was to be cancelled.
+    /// The state of the request that was to be cancelled.
     case request(RequestState)
-    /// What came of an action that is a value of its own.
+    /// The result of an `Action`.
     case done(AnyResult)
-    /// What became of a lock, an election or a semaphore.
+    /// The result of a lock, election or semaphore command.
     case seat(SeatOutcome)
-    /// Something was said to all nodes, in the log entry with this index: of two announcements the one with
-    /// the lower index is delivered first everywhere.
+    /// A message was broadcast in the log entry with this index. All nodes deliver announcements in index
+    /// order.
     case announced(LogIndex)
-    /// What became of a task or a worker.
+    /// The result of a task or worker command.
     case task(TaskOutcome)
-    /// What became of a job or one of its parts.
+    /// The result of a job command.
     case job(JobOutcome)
-    /// What became of a participant.
+    /// The result of a participant command.
     case participant(ParticipantOutcome)
 }
 
-/// Why a command of coordination changed nothing.
+/// The reason that a coordination command was rejected.
 public enum CoordinationRefusal: Sendable, Equatable {
     /// There is no lease with this id.
     case leaseNotFound(String)
     /// There is a lease with this id already.
     case leaseExists(String)
-    /// There is no room for more: see ``Limits/coordinationRows``.
+    /// The coordination state is full: see ``Limits/coordinationRows``.
     case full
     /// The idempotency key was used before, but its record was evicted: the request is not applied again.
     case outcomeEvicted
-    /// What was asked of a queue can't be done.
+    /// A queue command was rejected.
     case queue(QueueRefusal)
-    /// What was asked of a barrier can't be done.
+    /// A barrier command was rejected.
     case barrier(BarrierRefusal)
-    /// A lock, an election or a semaphore can't be held like this.
+    /// A lock, election or semaphore command was rejected.
     case seat(SeatRefusal)
-    /// What was asked of a task or a worker can't be done.
+    /// A task or worker command was rejected.
     case task(TaskRefusal)
-    /// What was asked of a job or one of its parts can't be done.
+    /// A job command was rejected.
     case job(JobRefusal)
-    /// What was asked of a participant can't be done.
+    /// A participant command was rejected.
     case participant(ParticipantRefusal)
-    /// What was asked of a group can't be done.
+    /// A group command was rejected.
     case group(GroupRefusal)
-    /// The members can't be changed like this.
+    /// A membership change was rejected.
     case member(MemberRefusal)
-    /// Whoever asks may not do that, or users, roles and tokens can't be changed like this.
+    /// Permission was denied, or a change to users, roles or tokens was rejected.
     case access(AccessRefusal)
-    /// History can't be kept to more revisions at least than at most.
+    /// The minimum number of retained revisions exceeds the maximum.
     case historyBounds(minimum: UInt64, maximum: UInt64)
 }
 
 extension Keyspace {
-    /// Carries out a command of coordination that stands in the log in an entry of `term`.
+    /// Applies a coordination command from a log entry of `term`.
     mutating func carryOut(_ command: CoordinationCommand, id: RequestID, term: Term) -> Outcome {
         let outcome =
             switch command {
@@ -172,13 +173,13 @@ extension Keyspace {
         case .jobPart: return coordination.abandonPart(row, of: request)
         case .barrierMember: return coordination.abandonBarrier(row)
         case .seatHold, .seatWaiter: abandonSeat(row)
-        default: preconditionFailure("nothing waits in \(row)")
+        default: preconditionFailure("no request can wait in row \(row)")
         }
         return true
     }
 
-    /// Carries out what the leader says about timers. An entry of another term than the one that the command
-    /// names was proposed by somebody else than who measured the time: it does nothing.
+    /// Applies a timer command. If the entry's term differs from the command's, a different leader measured
+    /// the time, so the command is ignored.
     private mutating func carryOut(_ command: TimerCommand, term: Term) -> Outcome {
         switch command {
         case .fire(let leader, let numbers):

@@ -1,33 +1,36 @@
 import Primitives
 
 extension Coordination {
-    /// How much there is of something, for those who watch over the cluster.
+    /// A resource count for monitoring.
     public struct Total: Sendable {
-        /// Of what, as in `queue_messages`.
+        /// The metric name, such as `queue_messages`.
         public let name: String
-        /// The same in words.
+        /// The metric's help text.
         public let words: String
-        /// How many.
+        /// The number of resources.
         public let count: Int
     }
 
-    /// How much there is of each kind of thing. Takes a few microseconds for each thousand.
+    /// The number of resources of each kind. Takes a few microseconds per thousand resources.
     public var totals: [Total] {
         let kinds: [(name: String, words: String, kind: RowKind)] = [
             ("leases", "Leases.", .lease), ("queues", "Queues.", .queue),
-            ("queue_messages", "Messages in queues, handed out or not.", .message),
-            ("queue_messages_handed_out", "Messages that a consumer has and has not acknowledged.", .handout),
+            ("queue_messages", "Messages in queues, including those in flight.", .message),
+            (
+                "queue_messages_handed_out", "Messages delivered to a consumer and not yet acknowledged.",
+                .handout
+            ),
             ("barriers", "Barriers.", .barrier), ("schedules", "Schedules.", .schedule),
-            ("workers", "Workers that have made themselves known.", .worker),
-            ("jobs", "Jobs, finished ones among them.", .job),
+            ("workers", "Registered workers.", .worker),
+            ("jobs", "Jobs, including finished ones.", .job),
             ("groups", "Groups that share partitions.", .group),
             ("participants", "Named client processes.", .participant),
-            ("logged_messages", "Logged messages that nobody has taken.", .loggedMessage),
+            ("logged_messages", "Logged messages that no recipient has consumed yet.", .loggedMessage),
         ]
         return kinds.map { Total(name: $0.name, words: $0.words, count: count(RowKey($0.kind))) }
     }
 
-    /// How many hold locks, elections or semaphores, and how many wait for one.
+    /// Returns the total number of holders and waiters of all locks of one kind.
     public func seats(of kind: SeatKind) -> (holders: Int, waiters: Int) {
         (count(.seats(.seatHold, of: kind)), count(.seats(.seatWaiter, of: kind)))
     }

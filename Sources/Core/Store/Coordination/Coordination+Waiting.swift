@@ -1,37 +1,37 @@
 extension CoordinationOutcome {
-    /// Whether the request was applied and now waits in the state: its end comes later, as
-    /// ``Coordination/News/settled(_:_:)``.
+    /// Whether the request was applied and is now waiting. Its final outcome comes later, as
+    /// ``Coordination/Notification/settled(_:_:)``.
     public var isWaiting: Bool { result?.isWaiting ?? false }
 
-    /// Whether something new was made.
+    /// Whether a resource was created.
     var isCreation: Bool { result?.isNew ?? false }
 }
 
 extension Outcome {
-    /// Whether it is that of a request that waits in the state, and not its end.
+    /// Whether the request is still waiting, so that this outcome is not final.
     public var isWaiting: Bool {
         if case .coordinated(let outcome) = self { outcome.isWaiting } else { false }
     }
 
-    /// Whether the request may be tried again under its idempotency key, since it has come to nothing yet.
+    /// Whether the request had no effect yet and may be retried with the same idempotency key.
     var isProvisional: Bool { isEmptyReceive || isMissingQueue || isOverQuota }
 
-    /// Whether there was no room under a prefix. There may be some later.
+    /// Whether a prefix quota was exceeded. A retry may succeed.
     private var isOverQuota: Bool {
         if case .refused(.coordination(.access(.overQuota))) = self { true } else { false }
     }
 
-    /// Whether a receiver of messages, or a worker that asked for tasks, found nothing.
+    /// Whether a receive or claim found no messages, tasks or job parts.
     public var isEmptyReceive: Bool {
         if case .coordinated(let outcome) = self { outcome.result?.isEmpty ?? false } else { false }
     }
 
-    /// Whether there was no such queue. There may be one later.
+    /// Whether the queue did not exist. A retry may succeed.
     public var isMissingQueue: Bool {
         if case .refused(.coordination(.queue(.notFound))) = self { true } else { false }
     }
 
-    /// Whether it is that of a command of coordination, which was not refused.
+    /// Whether this is the outcome of a coordination command that was not rejected.
     public var isCoordination: Bool {
         if case .coordinated = self { true } else { false }
     }

@@ -1,280 +1,281 @@
 public import Primitives
 
-// The replicated state besides keys and values. All of it stands as rows in one sorted map of its own, so
-// that copies are free, a checkpoint is a walk over the rows, and no order ever depends on hashing. Each kind
-// of thing (leases, locks, queues ...) is an extension in files of its own, with rows of its own.
+// The replicated state other than keys and values. It is all stored as rows in one sorted map, so copies are
+// cheap, a checkpoint is a scan of the rows, and no order depends on hashing. Each resource kind (leases,
+// locks, queues ...) has its own rows and extends this type in its own files.
 
-/// Leases, timers and whatever else is agreed upon besides keys and values.
+/// Leases, timers, locks and all other replicated state besides keys and values.
 ///
-/// A part of ``Keyspace``, changed by nothing but its `apply`.
+/// It is part of ``Keyspace`` and changes only through `apply`.
 public struct Coordination: Sendable {
-    /// What happened that somebody outside the state waits for.
+    /// A notification for code outside the state machine.
     ///
-    /// It is no part of the state: whoever applies commands takes it out after each of them.
+    /// Notifications are not part of the state. The caller of `apply` drains them after each command.
     public enum News: Sendable, Equatable {
-        /// A timer runs, for so many milliseconds from now on.
+        /// A timer was started and expires this many milliseconds from now.
         case armed(UInt64, milliseconds: Int64)
-        /// The timer with this number stands for a time of day. It has run out by then however long it was to
-        /// run; and if that time is exact, not before.
+        /// The timer has a wall-clock deadline. It expires by then regardless of its duration and, if
+        /// `isExact` is set, no earlier.
         case dated(UInt64, WallTime, isExact: Bool)
-        /// A timer does not run any more.
+        /// A timer was stopped.
         case disarmed(UInt64)
-        /// A request whose command was applied earlier, and had to wait, has come to its end.
+        /// A waiting request has completed with its final outcome.
         case settled(RequestID, CoordinationOutcome)
-        /// The thing with this row changed, and whoever waits for it may look again.
+        /// The resource in this row changed, so requests that wait on it should check again.
         case changed(RowKey)
-        /// A lease, or somebody who wants to hold something, took a step.
+        /// A lease, or a holder or waiter of a lock, changed state.
         case stepped(CoordinationStep)
-        /// The request says something to all nodes.
+        /// The request broadcast a message to all nodes.
         case announced(RequestID, Announcement)
-        /// The logged message with this number is in no inbox any more: it was taken, or its time is over.
+        /// The logged message with this number left its inbox, because it was consumed or expired.
         case messageEnded(UInt64, wasTaken: Bool)
     }
 
     var rows: SortedMap<ByKey>
-    /// The bytes of all rows, keys and values.
+    /// The total size of all row keys and values in bytes.
     public internal(set) var byteCount = 0
-    /// The last number that was given to anything: a timer, a lease's life, a place in a queue, a fencing
-    /// token. One counter for all, so that no number is ever given twice, whatever was deleted meanwhile.
+    /// The last sequence number allocated to a timer, lease, queue position or fencing token. They share one
+    /// counter, so a number is never reused, even after deletions.
     public internal(set) var lastNumber: UInt64 = 0
-    /// The things whose queues are to be looked at before the command ends; empty between commands.
+    /// The locks whose wait queues must be checked before the command ends. Empty between commands.
     var touched: Set<RowKey> = []
-    /// The groups that members have left, whose partitions are to be shared out before the command ends;
-    /// empty between commands.
+    /// The groups that lost members and must be rebalanced before the command ends. Empty between commands.
     var leftGroups: Set<String> = []
-    /// What is known of the rows of outcomes.
+    /// A summary of the outcome rows.
     var outcomes = OutcomeSummary()
     /// The memory that the rows use.
     var footprint = RowFootprint()
-    /// How much memory the caches may use; a copy of its row.
+    /// The memory budget of the caches, cached from its row.
     package internal(set) var budget = CacheBudget()
-    /// How many tasks there are. The row of it is written before the command ends.
+    /// The task counts. Their row is written before the command ends.
     public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsNew = true } }
-    /// Whether the row of ``taskCounts`` says something else; false between commands.
+    /// Whether the row of ``taskCounts`` is out of date. False between commands.
     var areTaskCountsNew = false
-    /// What happened since it was taken out last.
+    /// The notifications since they were last drained.
     public internal(set) var news: [News] = []
 
     init(leafCapacity: Int = 64, innerCapacity: Int = 64) {
         rows = SortedMap(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
     }
 
-    /// How many rows there are.
+    /// The number of rows.
     public var count: Int { rows.count }
 
-    /// A number that is greater than all that were given before.
+    /// Allocates the next sequence number.
     mutating func nextNumber() -> UInt64 {
         lastNumber += 1
         return lastNumber
     }
 
-    /// Takes the news out.
+    /// Removes and returns the pending notifications.
     public mutating func takeNews() -> [News] {
         defer { news.removeAll(keepingCapacity: true) }
         return news
     }
 }
 
-/// What a row is about. The numbers are part of the checkpoint format and are never given to anything else.
+/// The kind of a row. The raw values are part of the checkpoint format and must never be reused.
 public enum RowKind: UInt8, Sendable {
-    /// A running timer, by its number.
+    /// A running timer, keyed by its number.
     case timer = 1
-    /// A lease, by its id.
+    /// A lease, keyed by id.
     case lease = 2
-    /// A key that ends with a lease, by the lease's id and the key.
+    /// A key attached to a lease, keyed by lease id and key.
     case leasedKey = 3
-    /// A thing held under a lease, by the lease's id and the row of the thing.
+    /// A hold attached to a lease, keyed by lease id and the hold's row key.
     case leasedHold = 4
-    /// A request that waits, or holds something: what it names is the row of its place or hold.
+    /// A request that waits or holds something. The value is the key of its waiter or hold row.
     case request = 5
-    /// A lock, an election or a semaphore, by its kind and name.
+    /// A lock, election or semaphore, keyed by kind and name.
     case seat = 10
-    /// A holder of one, by the token.
+    /// A lock's holder, keyed by lock and fencing token.
     case seatHold = 11
-    /// Somebody who waits for one, by priority and number.
+    /// A lock's waiter, keyed by lock, priority and number.
     case seatWaiter = 12
-    /// A fencing token: the row of whose holder.
+    /// A fencing token. The value is the key of its holder's row.
     case seatToken = 13
-    /// How much history is kept; one row.
+    /// The history retention; a single row.
     case historyBounds = 50
-    /// Which forms all members can read; one row.
+    /// The format level that all members support; a single row.
     case agreedLevel = 51
-    /// Who belongs to the cluster; one row.
+    /// The cluster membership; a single row.
     case members = 52
-    /// Whether requests are held to the rights of users; one row.
+    /// Whether access control is enabled; a single row.
     case access = 53
-    /// A user, by his name.
+    /// A user, keyed by name.
     case user = 54
-    /// Rights under a name, by that.
+    /// A role, keyed by name.
     case role = 55
-    /// Something by which a user is recognised, by its id.
+    /// An access token, keyed by id.
     case token = 56
-    /// How much a user may use of each node, by his name.
+    /// A user's rate limits, keyed by user name.
     case useLimits = 57
-    /// How much may be stored under a prefix, by that.
+    /// A storage quota, keyed by prefix.
     case quota = 58
-    /// Which history the state belongs to; one row.
+    /// The identity of the history that the state belongs to; a single row.
     case history = 59
-    /// The revision at which a restored history began; one row.
+    /// The revision at which a restored history began; a single row.
     case firstRevision = 49
-    /// What came of a request with an idempotency key, by principal and key.
+    /// The outcome of a request with an idempotency key, keyed by principal and key.
     case outcome = 40
-    /// A request that was cancelled before it came, by its id.
+    /// A request that was cancelled before it was applied, keyed by id.
     case cancelled = 41
-    /// A row of one of these two kinds, by the number it was given.
+    /// The age index of `outcome` and `cancelled` rows, keyed by sequence number.
     case outcomeAge = 42
-    /// For how long outcomes are remembered.
+    /// The state of the hourly expiry of outcomes.
     case outcomeHours = 43
-    /// A request with an idempotency key that waits in the state, by its id: the row of its outcome.
+    /// A waiting request with an idempotency key, keyed by id. The value is the key of its outcome row.
     case waitingOutcome = 44
-    /// The memory budget of the caches; one row.
+    /// The memory budget of the caches; a single row.
     case cacheBudget = 115
-    /// The size of a large outcome, by the number it was given.
+    /// The size of a large outcome, keyed by sequence number.
     case largeOutcome = 116
-    /// Hashes of the keys of evicted outcomes, by their row kind and a bucket.
+    /// Hashes of the keys of evicted outcomes, keyed by row kind and bucket.
     case evictedKeys = 117
 
-    /// A queue, by its name.
+    /// A queue, keyed by name.
     case queue = 20
-    /// The name of a queue, by the number that its messages stand under.
+    /// A queue's name, keyed by the batch number that its messages are stored under.
     case queueBatch = 21
-    /// A message, by that number and its own.
+    /// A message, keyed by batch number and message number.
     case message = 22
-    /// What a message says, likewise.
+    /// A message's body, keyed in the same way.
     case messageBody = 23
-    /// The place of a message that is ready: that number, the message's rank and its number.
+    /// The index of ready messages, keyed by batch number, rank and message number.
     case readyMessage = 24
-    /// The message with a dedupe id, by the queue's number and the id.
+    /// The message with a dedupe id, keyed by queue number and id.
     case messageID = 25
-    /// A dedupe id, by the queue's number and that of the message.
+    /// A dedupe id, keyed by queue number and message number.
     case dedupeOrder = 26
-    /// A message in flight, by the request that received it, the number that it stands under and its own.
+    /// An in-flight message, keyed by the receiving request, batch number and message number.
     case handout = 27
 
-    /// A barrier, by its name.
+    /// A barrier, keyed by name.
     case barrier = 30
-    /// A party of a barrier, by the barrier's name, the generation and its own name.
+    /// A barrier's party, keyed by barrier name, generation and party name.
     case barrierMember = 31
 
-    /// A task, by its number.
+    /// A task, keyed by number.
     case task = 60
-    /// What it says, or what is said of it, by its number and which.
+    /// A task's payload, result or other large field, keyed by task number and field.
     case taskPart = 61
-    /// The tasks of a kind that ask for the same labels, by the kind and the labels.
+    /// A lane: the tasks of one kind that require the same labels, keyed by kind and labels.
     case taskLane = 62
-    /// The place of a task that is ready: the lane's number, its rank, when it was due, its number.
+    /// The index of ready tasks, keyed by lane number, rank, due time and task number.
     case readyTask = 63
-    /// A task that comes after another one, by the number of the other one and its own.
+    /// A dependency, keyed by the numbers of the prerequisite and the dependent task.
     case taskDependent = 64
-    /// The task with a dedupe id, by the id.
+    /// The task with a dedupe id, keyed by that id.
     case taskDedupe = 65
-    /// No row: what is noted of a request that claimed tasks, with their numbers.
+    /// Not a stored row. It appears, with the task numbers, in the `request` row of a request that claimed
+    /// tasks.
     case taskHandout = 66
-    /// A finished task, in the order in which they were finished.
+    /// A finished task, in order of completion.
     case finishedTask = 67
-    /// How many tasks there are; one row.
+    /// The task counts; a single row.
     case taskCounts = 68
-    /// A worker, by its name.
+    /// A worker, keyed by name.
     case worker = 69
-    /// A task that a worker has, by the worker's name and the task's number.
+    /// A task that a worker has claimed, keyed by worker name and task number.
     case workerClaim = 70
-    /// A schedule, by its name.
+    /// A schedule, keyed by name.
     case schedule = 71
-    /// The place of a schedule: when it is due next, and its name.
+    /// The index of schedules, keyed by next due time and name.
     case dueSchedule = 72
-    /// The timer of all schedules; one row.
+    /// The timer that all schedules share; a single row.
     case scheduleTimer = 73
 
-    /// A job, by its number.
+    /// A job, keyed by number.
     case job = 100
-    /// A part of a job that was handed out, by the job's number and its own.
+    /// A job part that has been claimed, keyed by job number and part number.
     case jobPart = 101
-    /// What is to be done in a part, likewise.
+    /// A part's payload, keyed in the same way.
     case partPayload = 102
-    /// A part that came back and is open again, likewise.
+    /// A part that was requeued, keyed in the same way.
     case returnedPart = 103
-    /// A part that one worker has for itself, by the job's number, the seat's token and its own number.
+    /// A part that only one worker has claimed, keyed by job number, claim token and part number.
     case soleClaim = 104
-    /// A finished job, in the order in which they were finished.
+    /// A finished job, in order of completion.
     case finishedJob = 105
-    /// How many jobs there are; one row.
+    /// The job counts; a single row.
     case jobCounts = 106
 
-    /// A participant, by its name.
+    /// A participant, keyed by name.
     case participant = 80
-    /// A logged message, by the name of the inbox and its number.
+    /// A logged message, keyed by inbox name and message number.
     case loggedMessage = 81
-    /// What is known of an inbox with logged messages, by its name.
+    /// The summary of an inbox with logged messages, keyed by name.
     case loggedInbox = 82
 
-    /// A group whose members share partitions, by its name.
+    /// A group whose members share partitions, keyed by name.
     case group = 90
-    /// Who owns each of its partitions, likewise.
+    /// A group's partition assignments, keyed by group name.
     case groupPlaces = 91
-    /// A member of a group, by the group's name and its own.
+    /// A group member, keyed by group name and member name.
     case groupMember = 92
 
-    /// The user that owns a lease, by the lease's id.
+    /// The user that owns a lease, keyed by lease id.
     case leaseOwner = 130
-    /// The user that waits for a lock, an election or a semaphore, by the waiter's row.
+    /// The user that waits for a lock, election or semaphore, keyed by the waiter's row key.
     case waiterOwner = 131
-    /// The token that a token ends with, by the id of the derived one.
+    /// The parent of a derived token, keyed by the derived token's id.
     case tokenParent = 132
-    /// The task with a dedupe id that a task of another kind had taken, by its kind and the id.
+    /// A task whose dedupe id was already used by a task of another kind, keyed by kind and id.
     case kindDedupe = 133
 }
 
-/// The key of a row: its kind, then names, each ended by a zero byte, and numbers, which sort as such.
+/// The key of a row: the kind, followed by zero-terminated names and big-endian numbers.
 public struct RowKey: Hashable, Sendable {
     /// The bytes by which rows are ordered.
     public private(set) var bytes: [UInt8]
 
-    /// All rows of a kind begin with this.
+    /// Creates the prefix that all rows of a kind share.
     public init(_ kind: RowKind) { self.init(kind, room: 24) }
 
-    /// As many bytes may follow without the need to move those before.
+    /// Reserves space for `capacity` more bytes.
     private init(_ kind: RowKind, room: Int) {
         bytes = []
         bytes.reserveCapacity(1 + room)
         bytes.append(kind.rawValue)
     }
 
-    /// The bytes of a row's key, as they are.
+    /// Creates a key from its raw bytes.
     init(bytes: [UInt8]) { self.bytes = bytes }
 
-    /// A row with a name. Names hold no zero bytes.
+    /// Creates a key from a name, which must not contain zero bytes.
     public init(_ kind: RowKind, _ name: String) {
         self.init(kind, room: name.utf8.count + 9)
         bytes.append(contentsOf: name.utf8)
         bytes.append(0)
     }
 
-    /// A row with a number.
+    /// Creates a key from a number.
     public init(_ kind: RowKind, _ number: UInt64) {
         self.init(kind)
         append(number)
     }
 
-    /// A row of a named thing, with a number.
+    /// Creates a key from a name and a number.
     public init(_ kind: RowKind, _ name: String, _ number: UInt64) {
         self.init(kind, name)
         append(number)
     }
 
-    /// A row of a named thing, with bytes to the end.
+    /// Creates a key from a name and trailing bytes.
     public init(_ kind: RowKind, _ name: String, _ rest: some Sequence<UInt8>) {
         self.init(kind, name)
         bytes.append(contentsOf: rest)
     }
 
-    /// Goes on with a number, so that rows sort by it.
+    /// Appends a number in big-endian order, so that rows sort by it.
     public mutating func append(_ number: UInt64) {
         unsafe withUnsafeBytes(of: number.bigEndian) { unsafe bytes.append(contentsOf: $0) }
     }
 
-    /// What the row is about.
     var kind: RowKind {
-        guard let kind = bytes.first.flatMap(RowKind.init) else { preconditionFailure("no row: \(self)") }
+        guard let kind = bytes.first.flatMap(RowKind.init) else {
+            preconditionFailure("invalid row key: \(self)")
+        }
         return kind
     }
 
@@ -283,7 +284,7 @@ public struct RowKey: Hashable, Sendable {
 }
 
 extension Coordination {
-    /// Things of one kind in the order of their names, from the one after `cursor` on.
+    /// Returns the resources of one kind in name order, starting after `cursor`.
     func things<Thing: Coded>(_ kind: RowKind, after cursor: String?, limit: Int) -> [Thing] {
         var things: [Thing] = []
         forEach(RowKey(kind), after: cursor.map { RowKey(kind, $0) }) { _, value in
@@ -296,7 +297,7 @@ extension Coordination {
 }
 
 extension RowKey {
-    /// The row of a request that waits or holds something.
+    /// Creates the key of the row for a request that waits or holds something.
     init(_ request: RequestID) {
         self.init(.request)
         append(request.high)
@@ -305,24 +306,24 @@ extension RowKey {
 }
 
 extension Coordination {
-    /// The row of the place or the hold that a request has; nil if it neither waits nor holds anything.
+    /// Returns the key of a request's waiter or hold row, or nil if it has none.
     public func row(of request: RequestID) -> RowKey? { bytes(RowKey(request)).map { RowKey(bytes: $0) } }
 
-    /// Remembers in which row a request waits, or what it holds. To be removed with that row.
+    /// Records the row in which a request waits or holds something. Remove the record together with that row.
     mutating func note(_ request: RequestID, in row: RowKey) { set(RowKey(request), bytes: row.bytes) }
 
-    /// A request neither waits nor holds anything any more.
+    /// Removes the record of a request that no longer waits or holds anything.
     mutating func forget(_ request: RequestID) { remove(RowKey(request)) }
 }
 
 extension Coordination {
-    /// What a row holds, nil if there is none.
+    /// Returns a row's decoded value, or nil if the row does not exist.
     func value<Value: Coded>(_ key: RowKey, as _: Value.Type = Value.self) -> Value? {
         bytes(key).map { Self.decode($0) }
     }
 
-    /// What the only row of a kind holds, or `fallback` if there is none. Nil if it makes no sense, for it
-    /// may come from a checkpoint.
+    /// Returns the value of a kind's single row, or `fallback` if it does not exist. Returns nil if it is
+    /// malformed, which can happen when it comes from a checkpoint.
     func only<Value: Coded>(_ kind: RowKind, or fallback: Value) -> Value? {
         guard let bytes = bytes(RowKey(kind)) else { return fallback }
         var reader = ByteReader(bytes)
@@ -330,26 +331,26 @@ extension Coordination {
         return value
     }
 
-    /// The bytes that a row holds, nil if there is none.
+    /// Returns a row's raw value, or nil if the row does not exist.
     func bytes(_ key: RowKey) -> [UInt8]? {
         unsafe key.bytes.withUnsafeBytes { bytes in
             unsafe rows.find(Place(bytes)).map { unsafe Row($0).value }
         }
     }
 
-    /// Whether there is a row.
+    /// Returns whether the row exists.
     func has(_ key: RowKey) -> Bool {
         unsafe key.bytes.withUnsafeBytes { unsafe rows.find(Place($0)) != nil }
     }
 
-    /// Makes a row, or replaces it.
+    /// Inserts or replaces a row.
     mutating func set(_ key: RowKey, _ value: some Coded) {
         var writer = ByteWriter(capacity: 64)
         value.encode(into: &writer)
         set(key, bytes: writer.take())
     }
 
-    /// Makes a row that holds these bytes, or replaces it.
+    /// Inserts or replaces a row with a raw value.
     mutating func set(_ key: RowKey, bytes value: [UInt8] = []) {
         unsafe key.bytes.withUnsafeBytes { key in
             unsafe value.withUnsafeBytes { value in
@@ -367,7 +368,7 @@ extension Coordination {
         }
     }
 
-    /// Removes a row; false if there was none.
+    /// Removes a row. Returns false if it did not exist.
     @discardableResult mutating func remove(_ key: RowKey) -> Bool {
         unsafe key.bytes.withUnsafeBytes { bytes in
             guard let old = unsafe rows.remove(at: Place(bytes)) else { return false }
@@ -377,7 +378,7 @@ extension Coordination {
         }
     }
 
-    /// Removes all rows that begin with `prefix`. Their memory is freed with the answer.
+    /// Removes all rows that begin with `prefix`. Their memory is freed when the result is released.
     mutating func removeAll(_ prefix: RowKey) -> [DeletedRecords] {
         let parts = unsafe KeyRange.prefix(prefix.bytes).withPlaces {
             unsafe rows.removeAll(from: $0, to: $1, inPartsOf: Limits.sweepCount)
@@ -387,8 +388,8 @@ extension Coordination {
         return parts
     }
 
-    /// Calls `body` for each row that begins with `prefix`, in their order, from the one after `last` on,
-    /// until it says false.
+    /// Calls `body` in order for each row that begins with `prefix`, starting after `last`, until it returns
+    /// false.
     func forEach(
         _ prefix: RowKey, after last: RowKey? = nil, _ body: (RowKey, [UInt8]) -> Bool
     ) {
@@ -432,21 +433,21 @@ extension Coordination {
         return keys
     }
 
-    /// How many rows begin with `prefix`.
+    /// Returns the number of rows that begin with `prefix`.
     func count(_ prefix: RowKey) -> Int {
         guard let end = KeyRange.prefix(prefix.bytes).end else { return 0 }
         return countRows(from: prefix, to: RowKey(bytes: end))
     }
 
-    /// How many rows there are from one on and before another.
+    /// Returns the number of rows from `start` up to but excluding `end`.
     func countRows(from start: RowKey, to end: RowKey) -> Int {
         unsafe start.bytes.withUnsafeBytes { start in
             unsafe end.bytes.withUnsafeBytes { unsafe rows.count(from: Place(start), to: Place($0)) }
         }
     }
 
-    /// What a row's bytes say. They were written by this code or came out of a checkpoint whose checksums
-    /// hold: what can't be read means that the state is lost, and the process stops.
+    /// Decodes a row's value. Rows are written by this code or come from a verified checkpoint, so a failure
+    /// means that the state is corrupt and stops the process.
     static func decode<Value: Coded>(_ bytes: [UInt8]) -> Value {
         do throws(ByteReaderError) {
             var reader = ByteReader(bytes)
@@ -454,7 +455,7 @@ extension Coordination {
             try reader.expectEnd()
             return value
         } catch {
-            preconditionFailure("a row is no \(Value.self): \(bytes)")
+            preconditionFailure("cannot decode a row as \(Value.self): \(bytes)")
         }
     }
 }

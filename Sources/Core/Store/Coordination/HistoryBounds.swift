@@ -1,27 +1,27 @@
 package import Primitives
 
-// How much history is kept, as the cluster has agreed. A row of the state, so that all replicas free the same
-// versions at the same entry and a checkpoint carries it.
+// The replicated history retention settings. They are stored as a row, so that all replicas compact the same
+// versions at the same log entry and checkpoints include them.
 
-/// How much history is kept.
+/// The limits on how much history is retained.
 public struct HistoryBounds: Sendable, Equatable {
-    /// Between the two numbers of revisions, what is younger than this is kept; in milliseconds.
+    /// Between the minimum and maximum, revisions younger than this many milliseconds are kept.
     public var maximumAge: Int64
-    /// At least so many of the newest revisions are kept (unless ``maximumBytes`` is exceeded).
+    /// The minimum number of recent revisions to keep, unless ``maximumBytes`` is exceeded.
     public var minimumRevisions: UInt64
-    /// At most so many of the newest revisions are kept.
+    /// The maximum number of recent revisions to keep.
     public var maximumRevisions: UInt64
-    /// Superseded versions cost at most this many bytes, whatever the other bounds say.
+    /// The maximum size of superseded versions in bytes. It overrides the other limits.
     public var maximumBytes: UInt64
 
-    /// What can be chosen: from 0 to ten years.
+    /// The valid ages: 0 to ten years.
     public static let ages: ClosedRange<Int64> = 0...315_360_000_000
-    /// What can be chosen for either number of revisions; at most none is 1, the newest.
+    /// The valid revision counts. The newest revision is always kept.
     public static let revisions: ClosedRange<UInt64> = 1...10_000_000
-    /// What can be chosen: from 1 MiB to 16 GiB.
+    /// The valid sizes: 1 MiB to 16 GiB.
     public static let bytes: ClosedRange<UInt64> = (1 << 20)...(16 << 30)
 
-    /// What is kept as long as nobody has chosen.
+    /// Creates the default retention settings.
     public init(_ limits: Limits) {
         maximumAge = limits.historyAge
         minimumRevisions = limits.minimumRevisions
@@ -30,7 +30,7 @@ public struct HistoryBounds: Sendable, Equatable {
     }
 }
 
-/// A choice of how much history is kept; what is nil stays as it is.
+/// An update of the history retention. Nil fields keep their values.
 public struct HistoryCommand: Sendable, Equatable {
     /// See ``HistoryBounds/maximumAge``.
     public var maximumAge: Int64?
@@ -41,10 +41,10 @@ public struct HistoryCommand: Sendable, Equatable {
     /// See ``HistoryBounds/maximumBytes``.
     public var maximumBytes: UInt64?
 
-    /// Changes nothing.
+    /// Creates an empty update.
     public init() {}
 
-    /// Whether nothing is chosen.
+    /// Whether the update sets no field.
     public var isEmpty: Bool { self == HistoryCommand() }
 }
 
@@ -104,6 +104,6 @@ extension Keyspace {
         return .coordinated(.historyBounds(bounds))
     }
 
-    /// Changes that are kept; they make up the history.
+    /// The number of changes in the retained history.
     public var changeCount: Int { events.count + backlog.count }
 }

@@ -1,18 +1,19 @@
 import Primitives
 
-// A change has two halves: the present, which the next command needs, and the past, which few ever look at.
-// Usually both are done at once. But to put hundreds of thousands of deleted keys into history takes long,
-// and everybody would wait for it: so that is left for later, and whatever changes meanwhile stands in line
-// behind it. Nothing that decides anything depends on how far it is.
+// A change updates both the current state, which the next command needs, and the history, which is rarely
+// read. Usually both happen at once. Adding hundreds of thousands of deleted keys to the history would block
+// all requests, so that work is deferred, and later changes queue behind it. No replicated decision depends
+// on the backlog's progress.
 
-/// Records that were taken out of a map together, in their order, until they are in history or freed.
+/// An ordered list of records that were removed from a map together. It keeps them alive until they are in
+/// the history or freed.
 @safe final class DeletedRecords: Sendable {
-    /// Owned by this list, and never changed.
+    /// The records are owned by this list and immutable.
     nonisolated(unsafe) let all: [Unmanaged<Record>]
-    /// Whether the end of each one's lease is the cause.
+    /// Whether the keys were deleted because their leases ended.
     let endedWithLeases: Bool
 
-    /// Takes over the references.
+    /// Takes ownership of the references.
     init(_ records: [Unmanaged<Record>], endedWithLeases: Bool = false) {
         unsafe all = unsafe records
         self.endedWithLeases = endedWithLeases
@@ -22,7 +23,7 @@ import Primitives
 
     var count: Int { unsafe all.count }
 
-    /// Passes over all of them, and asks for their memory ahead.
+    /// Iterates over the records with prefetching.
     func forEach(_ body: (Record) -> Void) {
         for place in unsafe all.indices {
             let coming = unsafe min(place + Prefetch.distance, all.count - 1)
@@ -32,16 +33,16 @@ import Primitives
     }
 }
 
-/// Changes that were made and are still to be put into history, in their order.
+/// The queue of applied changes that have not yet been added to the history.
 struct Backlog: Sendable {
     enum Part: Sendable {
-        /// A value was written, in place of another one if there was any.
+        /// A put, with the version that it replaced, if any.
         case written(Row, over: Row?)
-        /// A key was deleted, which leaves a mark.
+        /// A deletion, with its tombstone.
         case deleted(Row, mark: Row)
-        /// Keys were deleted together, whose marks are still to be made.
+        /// A bulk deletion whose tombstones have not been created yet.
         case range(DeletedRecords, Revision)
-        /// Keys were written together, each in place of one of these versions.
+        /// A bulk rewrite, with the old and new versions.
         case rewritten(DeletedRecords, as: [Row])
 
         var count: Int {
@@ -54,11 +55,11 @@ struct Backlog: Sendable {
 
     private var parts: [(part: Part, time: WallTime)?] = []
     private var next = 0
-    /// How many changes there are.
+    /// The number of queued changes.
     private(set) var count = 0
-    /// How many single ones have come since ``takeRecent()`` was called.
+    /// The number of single-key changes since the last call of ``takeRecent()``.
     private var recent = 0
-    /// What nobody needs any more, and how many records that are: never more than there are changes.
+    /// Records that wait to be freed. There are never more of them than queued changes.
     private var waste: [DeletedRecords] = []
     private(set) var wasteCount = 0
 
@@ -73,7 +74,7 @@ struct Backlog: Sendable {
         }
     }
 
-    /// To free very many records takes long, too: they go in step with the changes that stand in line.
+    /// Freeing many records is also slow, so they are freed in step with the queued changes.
     mutating func freeLater(_ records: [DeletedRecords]) {
         waste += records
         wasteCount += records.reduce(0) { $0 + $1.count }
@@ -103,20 +104,20 @@ struct Backlog: Sendable {
 }
 
 extension Keyspace {
-    /// Whether all that has changed is in history. Who looks into the past of a state that is behind has to
-    /// wait for a copy that is not, each time.
+    /// Whether all changes are in the history. If not, every historical read first has to complete the
+    /// history on a copy.
     public var isHistoryComplete: Bool { backlog.isEmpty }
 
-    /// Puts about `limit` changes into history that were left for later, and two for each that has come since
-    /// the last time: so it is complete one day however much is written, and then deleted.
+    /// Adds about `limit` deferred changes to the history, plus two for each change since the last call. The
+    /// backlog therefore drains at any write rate.
     public mutating func continueHistory(_ limit: Int) {
         if !backlog.isEmpty { putIntoHistory(limit + 2 * backlog.takeRecent()) }
     }
 
-    /// Puts everything into history that was left for later.
+    /// Adds all deferred changes to the history.
     public mutating func completeHistory() { putIntoHistory(.max) }
 
-    /// This state with all of its history, if that is behind.
+    /// A copy with the complete history, or nil if the history is already complete.
     var completed: Keyspace? {
         guard !backlog.isEmpty else { return nil }
         var copy = self
@@ -143,7 +144,7 @@ extension Keyspace {
 
     // MARK: Single changes
 
-    /// Notes that a value was written, and what it took the place of, the reference to which is taken over.
+    /// Records a put in the history. Takes ownership of the reference to the replaced version.
     mutating func remember(written record: Unmanaged<Record>, over old: Unmanaged<Record>?) {
         if isPlanted(.writeOvertakesBacklog) { return unsafe enter(written: record, over: old, at: lastTime) }
         guard backlog.isEmpty else {
@@ -153,7 +154,8 @@ extension Keyspace {
         unsafe enter(written: record, over: old, at: lastTime)
     }
 
-    /// Notes that a key was deleted. The references to its last version and to the mark are taken over.
+    /// Records a deletion in the history. Takes ownership of the references to the last version and the
+    /// tombstone.
     mutating func remember(deleted old: Unmanaged<Record>, mark: Unmanaged<Record>) {
         guard backlog.isEmpty else {
             let (row, mark) = unsafe (Row(old.takeRetainedValue()), Row(mark.takeRetainedValue()))
@@ -166,7 +168,7 @@ extension Keyspace {
         written record: Unmanaged<Record>, over old: Unmanaged<Record>?, at time: WallTime
     ) {
         unsafe record._withUnsafeGuaranteedRef { written in
-            // A key that was deleted has the mark of that before it.
+            // If the key was deleted earlier, the put supersedes its tombstone.
             let mark =
                 unsafe old == nil && deleted.count > 0 ? deleted.remove(at: Place(written.key)) : nil
             unsafe events.append(
@@ -185,7 +187,7 @@ extension Keyspace {
 
     // MARK: Many keys
 
-    /// Notes that keys were deleted together, whose last versions these are: at once if they are few.
+    /// Records a bulk deletion, given the keys' last versions. A large one is deferred.
     mutating func remember(deleted parts: [DeletedRecords], count: Int) {
         for records in parts {
             if entersAtOnce(count) {
@@ -196,7 +198,7 @@ extension Keyspace {
         }
     }
 
-    /// The same for keys that were written together, in place of these versions.
+    /// Records a bulk rewrite, given the old and new versions. A large one is deferred.
     mutating func remember(rewritten records: DeletedRecords, as rows: [Row], count: Int) {
         guard entersAtOnce(count) else { return backlog.append(.rewritten(records, as: rows), at: lastTime) }
         enter(rewritten: records, as: rows, at: lastTime)
@@ -214,7 +216,8 @@ extension Keyspace {
     }
 
     private mutating func enter(deleted records: DeletedRecords, by revision: Revision, at time: WallTime) {
-        // What was written together is deleted together: the changes of such keys stand in a row.
+        // Keys that are deleted together were often written together, so their events are likely to be
+        // adjacent.
         var guess: Int?
         var marks: [Unmanaged<Record>] = unsafe []
         unsafe marks.reserveCapacity(records.count)

@@ -1,10 +1,10 @@
 import Primitives
 
-// The versions of a key, found by going back from its newest one: each change knows the one before it.
+// Finds a key's versions by following the links from its newest event to earlier ones.
 
 extension EventLog {
-    /// A version of a key, and the place of the change that made it; nil if that is gone. It must not
-    /// outlive the keyspace.
+    /// A version of a key with the index of the event that wrote it, or nil if that event was compacted. It
+    /// must not outlive the keyspace.
     @unsafe struct Version {
         let record: Unmanaged<Record>
         let place: Int?
@@ -12,8 +12,7 @@ extension EventLog {
         var revision: UInt64 { unsafe record._withUnsafeGuaranteedRef { $0.modRevision.rawValue } }
     }
 
-    /// The version of a key that was in force at a revision, which may be the mark of a deletion; `head` is
-    /// the newest one.
+    /// Returns the version of a key at a revision, which may be a tombstone. `head` is the newest version.
     func version(of head: Record, notAfter revision: Revision) -> Record? {
         guard head.modRevision > revision else { return head }
         guard var place = place(of: head) else { return nil }
@@ -28,8 +27,8 @@ extension EventLog {
         }
     }
 
-    /// At most `limit` versions of a key with revisions from `low` up to but not including `high`, and
-    /// whether there are more; `head` is the newest one.
+    /// Returns up to `limit` versions of a key with revisions in `low..<high`, and whether there are more.
+    /// `head` is the newest version.
     func versions(
         of head: Record, from low: UInt64 = 0, to high: UInt64 = .max, limit: Int = .max,
         descending: Bool = false
@@ -55,23 +54,23 @@ extension EventLog {
         return (records, all > count)
     }
 
-    // MARK: Steps
+    // MARK: Following links
 
-    /// The place of the change of the same key before the one at `place`; nil if it is gone.
+    /// Returns the index of the same key's previous event, or nil if it was compacted.
     func previous(of place: Int) -> Int? {
         let distance = Int(self[place].previous)
         return distance > 0 && distance <= place ? place - distance : nil
     }
 
-    /// The place that the change at `place` jumps to, and over how many changes of the key; nil if it is
-    /// gone.
+    /// Returns the target of an event's skip link and the number of the key's events that it spans, or nil if
+    /// the target was compacted.
     func jump(from place: Int) -> (place: Int, steps: Int)? {
         let distance = Int(self[place].jump)
         guard distance > 0, distance <= place else { return nil }
         return (place - distance, 1 << Int(self[place].jumpOrder) - 1)
     }
 
-    /// The version before one. The mark of a deletion whose change is gone is not part of history any more.
+    /// Returns the previous version. A tombstone whose event was compacted is no longer part of the history.
     private func previous(of version: Version) -> Version? {
         guard let place = unsafe version.place, let older = unsafe self[place].superseded else { return nil }
         let olderPlace = previous(of: place)
@@ -79,7 +78,7 @@ extension EventLog {
         return unsafe Version(record: older, place: olderPlace)
     }
 
-    /// How many versions before `version` have revisions that are not below `low`.
+    /// Returns the number of versions before `version` with revisions of at least `low`.
     private func distance(from version: Version, to low: UInt64) -> Int {
         var steps = 0
         var place = unsafe version.place
@@ -97,7 +96,7 @@ extension EventLog {
         return steps
     }
 
-    /// The version `steps` before one; there must be that many.
+    /// Returns the version `steps` before the given one, which must exist.
     private func back(from version: Version, by steps: Int) -> Version {
         var version = unsafe version
         var left = steps

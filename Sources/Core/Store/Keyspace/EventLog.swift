@@ -1,40 +1,39 @@
 import Primitives
 
-// What changed, in the order of the revisions: appended to at one end, compacted away at the other. It is
-// also all there is of the past: each change holds the version that it superseded, and knows where the change
-// that made that version stands. So a write puts nothing into a second map, and compaction need not search.
+// The log of changes in revision order, appended at one end and compacted at the other. It is the only store
+// of old versions: each event holds the version that it superseded and links to the event that wrote it. A
+// write therefore needs no second map, and compaction needs no search.
 
 /// One change of one key. Within a revision, changes are in the order of the keys.
 @safe struct Event {
     let revision: Revision
     var time: WallTime
-    /// The version written, or the mark of the deletion. The log does not own it: to count one more
-    /// reference with each write and each step of compaction would be dear. It lives in the map of current
-    /// versions, in that of deletions, or as what a later change superseded; and compaction forgets this
-    /// change before it gives up any of these.
+    /// The written version or the tombstone. It is unretained, because reference counting on every write and
+    /// compaction step would be expensive. The map of current versions, the map of tombstones or a later
+    /// event keeps it alive, and compaction removes this event before releasing any of those.
     let record: Unmanaged<Record>
-    /// What the key was before: an older version or the mark of a deletion, nil if nothing is known of it.
-    /// The log owns it.
+    /// The key's previous version or tombstone, or nil if none is known. The log owns this reference.
     let superseded: Unmanaged<Record>?
-    /// How far back in the log stands the key's change before this one; 0 if it was gone already. A log too
-    /// long for these numbers would take 200 GB.
+    /// The distance to the key's previous event, or 0 if it was already compacted. A log that overflows 32
+    /// bits would need 200 GB.
     let previous: UInt32
-    /// How far back stands an older change of the key to jump to; 0 if there is none. See `EventLog.link`.
+    /// The distance of the skip link to an older event of the key, or 0 if there is none. See
+    /// `EventLog.link`.
     let jump: UInt32
-    /// The jump leads over 2^n - 1 changes of the key.
+    /// The skip link spans 2^n - 1 events of the key.
     let jumpOrder: UInt8
     /// Whether the key was deleted.
     let isDelete: Bool
 }
 
-/// A few hundred changes in a row, so that after a freeze the next command copies one piece and the list of
-/// pieces, not everything.
+/// A chunk of a few hundred consecutive events. After the keyspace is copied, the next command copies only
+/// one chunk and the list of chunks.
 ///
-/// As a node's, its memory is written to only by the log that found it uniquely referenced.
+/// Like a tree node, it is copy-on-write: a log mutates it only if it is uniquely referenced.
 private final class EventPiece: ManagedBuffer<EventPiece.Header, Event> {
     struct Header {
         var count = 0
-        /// What the first events superseded was given up already.
+        /// The number of leading events whose superseded records have been released.
         var forgotten = 0
     }
 
@@ -61,13 +60,13 @@ private final class EventPiece: ManagedBuffer<EventPiece.Header, Event> {
         return copy
     }
 
-    /// Gives up what the events before `end` superseded.
+    /// Releases the records that the events before `end` superseded.
     func forget(upTo end: Int) {
         for place in unsafe counts.pointee.forgotten..<end { unsafe events[place].superseded?.release() }
         unsafe counts.pointee.forgotten = end
     }
 
-    /// `header`, without the checks of exclusive access that a property of an object is subject to.
+    /// A pointer to `header`, which avoids the exclusivity checks of a class property.
     var counts: UnsafeMutablePointer<Header> { unsafe withUnsafeMutablePointerToHeader { unsafe $0 } }
 
     var events: UnsafeMutablePointer<Event> {
@@ -75,25 +74,25 @@ private final class EventPiece: ManagedBuffer<EventPiece.Header, Event> {
     }
 }
 
-/// The changes that were not compacted away yet.
+/// The changes that have not been compacted.
 struct EventLog: Sendable {
-    /// Written to only where they are not shared.
+    /// A chunk is mutated only if it is uniquely referenced.
     nonisolated(unsafe) private var pieces: [EventPiece] = []
-    /// How many events of the first piece are gone.
+    /// The number of events removed from the first chunk.
     private var gone = 0
     private(set) var count = 0
 
     /// The oldest event.
     var first: Event? { count > 0 ? self[0] : nil }
 
-    /// The event at a place counted from the oldest one. It must not outlive the log.
+    /// The event at an index, counted from the oldest. It must not outlive the log.
     subscript(place: Int) -> Event {
         let place = place &+ gone
         return unsafe pieces[place / EventPiece.capacity].events[place % EventPiece.capacity]
     }
 
-    /// Adds a change that is later than all others. The log takes over the reference to `superseded`, whose
-    /// own change may stand at the place `guess`.
+    /// Appends an event. Takes ownership of the reference to `superseded`. `guess` is the likely index of the
+    /// event that wrote that version.
     mutating func append(
         revision: Revision, time: WallTime, record: Unmanaged<Record>, superseded: Unmanaged<Record>?,
         isDelete: Bool, guess: Int? = nil
@@ -113,11 +112,11 @@ struct EventLog: Sendable {
         count += 1
     }
 
-    /// How the event that is to be appended refers to the one that made the version it supersedes.
+    /// Computes the links from a new event to earlier events of the same key.
     ///
-    /// Besides that one, it gets an older one to jump to, so that thousands of versions of a key are passed
-    /// in a few dozen steps (Myers, "An applicative random-access stack", 1983): if the two jumps before it
-    /// are of one length, both and the step to them become one jump.
+    /// Besides the link to the previous event, it gets a skip link, so that thousands of versions can be
+    /// traversed in a few dozen steps (Myers, "An applicative random-access stack", 1983). If the two
+    /// preceding skip links have equal length, the new one spans both plus one step.
     private func link(
         to superseded: Unmanaged<Record>?, _ guess: Int?
     ) -> (previous: UInt32, jump: UInt32, order: UInt8) {
@@ -132,16 +131,16 @@ struct EventLog: Sendable {
         return (previous, UInt32(count - end), self[place].jumpOrder + 1)
     }
 
-    /// Whether the change at a place made this record, which is alive.
+    /// Returns whether the event at `index` wrote this record, which must be alive.
     private func isChange(_ place: Int?, of record: Unmanaged<Record>) -> Bool {
         guard let place, place < count else { return false }
         return unsafe self[place].record.toOpaque() == record.toOpaque()
     }
 
-    /// The place of the change before the one that was appended last; nil if it is gone.
+    /// The index of the previous event for the last event's key, or nil if it was compacted.
     var placeBeforeLast: Int? { count > 0 ? previous(of: count - 1) : nil }
 
-    /// Forgets the oldest event. There must be one.
+    /// Removes the oldest event, which must exist.
     mutating func removeFirst() {
         count -= 1
         gone += 1
@@ -150,8 +149,8 @@ struct EventLog: Sendable {
             gone = 0
         } else if unsafe isKnownUniquelyReferenced(&pieces[0]) {
             unsafe pieces[0].forget(upTo: gone)
-            // What will be given up soon was not looked at for long. All of it is asked for, since the memory
-            // goes to the next record, whose writing would have to wait for it.
+            // Records that will be released soon are probably not cached. Prefetch each one in full, because
+            // its memory is reused for the next record and that write would stall.
             let coming = unsafe min(gone + Prefetch.distance, pieces[0].counts.pointee.count - 1)
             if let superseded = unsafe pieces[0].events[coming].superseded {
                 unsafe Prefetch.request(superseded.toOpaque(), lines: Prefetch.mostLines)
@@ -159,8 +158,8 @@ struct EventLog: Sendable {
         }
     }
 
-    /// Changes the times that are later than `time`, which were told by a clock that was ahead by `error`
-    /// milliseconds. None comes to stand before the one ahead of it.
+    /// Corrects event times later than `time`, which came from a clock that was `error` milliseconds ahead.
+    /// The times remain sorted.
     mutating func turnBack(to time: WallTime, by error: Int64) {
         let start = firstPlace(after: time)
         let least = start > 0 ? self[start - 1].time : WallTime(milliseconds: 0)
@@ -177,11 +176,11 @@ struct EventLog: Sendable {
 
     // MARK: Searching
 
-    /// The place of the first event with a revision above `revision`.
+    /// Returns the index of the first event with a revision above `revision`.
     func firstPlace(after revision: Revision) -> Int {
         guard count > 0, self[count - 1].revision > revision else { return count }
         var (low, high) = (0, count - 1)
-        // Usually each revision has one event, and this is the place.
+        // Usually each revision has one event, which makes this guess exact.
         let guess = count - Int(min(self[count - 1].revision - revision, UInt64(count)))
         if self[guess].revision <= revision {
             low = guess + 1
@@ -197,7 +196,7 @@ struct EventLog: Sendable {
         return low
     }
 
-    /// The place of the change that made a record; nil if it is gone.
+    /// Returns the index of the event that wrote a record, or nil if it was compacted.
     func place(of record: Record) -> Int? {
         let revision = record.modRevision
         guard count > 0, revision >= self[0].revision else { return nil }

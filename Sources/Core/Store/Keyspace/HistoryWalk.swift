@@ -1,37 +1,37 @@
 import Primitives
 
-// History in the order of keys and revisions, for checkpoints and digests. It is kept in the order of
-// revisions alone, so a walk needs to know the keys that have some: those that were deleted are in a map of
-// their own, those that exist are gathered by whoever walks over all keys anyway.
+// Iterates over the history by key and revision, for checkpoints and digests. The history is stored only in
+// revision order, so the iterator needs the keys that have any. Deleted keys have their own map, and the
+// caller collects the live ones while it scans all keys.
 
 extension Keyspace {
-    /// A current record of this revision or a later one may have superseded versions in history.
+    /// Only current records of this revision or later can have superseded versions in the history.
     var firstRevisionWithHistory: Revision { events.first?.revision ?? Revision(.max) }
 }
 
-/// A walk over superseded versions and marks of deletions, in the order of their keys, the versions of one
-/// key from old to new. It can be interrupted after any of them.
+/// A resumable iterator over superseded versions and tombstones, in key order and from oldest to newest
+/// within a key.
 struct HistoryWalk: Sendable {
-    /// The current records that have history, in the order of their keys; none is changed: see `Record`.
+    /// The current records that have history, in key order. Sharing them is safe because records are
+    /// immutable: see `Record`.
     nonisolated(unsafe) private var changed: [Record]
-    /// How many of these are done.
+    /// The number of those records already visited.
     private var done = 0
-    /// The key and the revision of the last record that was passed to anyone.
+    /// The key and revision of the record at which iteration was interrupted.
     private var lastKey: [UInt8] = []
     private var lastRevision: UInt64 = 0
     private var isAtEnd = false
 
-    /// As many versions of a key are looked at in one go.
+    /// The number of a key's versions that are fetched at a time.
     private static let runCount = 1024
 
-    /// Starts at the beginning. `changed` are all current records with history, in the order of their keys.
+    /// Creates an iterator. `changed` must be all current records with history, in key order.
     init(_ changed: [Record] = []) { unsafe self.changed = changed }
 
-    /// Notes a current record with history. They must come in the order of their keys, all before the walk.
+    /// Adds a current record with history. All must be added in key order before iteration starts.
     mutating func add(_ record: Record) { unsafe changed.append(record) }
 
-    /// Calls `body` with the records after the last one until it says false. Each call must be given the same
-    /// keyspace.
+    /// Calls `body` with the next records until it returns false. Every call must pass the same keyspace.
     mutating func next(_ keyspace: Keyspace, _ body: (Record) -> Bool) {
         if isAtEnd { return }
         withExtendedLifetime(keyspace) {
@@ -55,8 +55,8 @@ struct HistoryWalk: Sendable {
         return unsafe Place.compare(a.key, b.key) < 0 ? a : b
     }
 
-    /// Passes the superseded versions of a key, and its newest one if that is the mark of a deletion, on to
-    /// `body`; false if it wants no more.
+    /// Calls `body` with a key's superseded versions, and its tombstone if it is deleted. Returns false if
+    /// `body` stops the iteration.
     private mutating func pass(_ head: Record, of keyspace: Keyspace, to body: (Record) -> Bool) -> Bool {
         let high = head.isTombstone ? UInt64.max : head.modRevision.rawValue
         let isGoingOn = unsafe lastKey.withUnsafeBytes { unsafe Place.compare($0, head.key) == 0 }

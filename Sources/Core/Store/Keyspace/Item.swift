@@ -1,10 +1,10 @@
 public import Primitives
 
-/// One version of a key, as an outcome holds it. ``Row`` is the form in the store.
+/// One version of a key, as returned in an outcome. ``Row`` is the stored representation.
 public struct Item: Sendable, Equatable {
     private enum Value: Equatable {
         case copied([UInt8])
-        /// Many transactions may be applied at once, and a copy for each could exhaust the memory.
+        /// Shared, because many transactions may be applied at once and a copy for each could exhaust memory.
         case shared(Row)
 
         var bytes: [UInt8] {
@@ -20,20 +20,20 @@ public struct Item: Sendable, Equatable {
     private let storage: Value
     /// The key; never empty.
     public let key: [UInt8]
-    /// The value, as it was given.
+    /// The value.
     public var value: [UInt8] { storage.bytes }
     /// The size of the value.
     public let valueCount: Int
-    /// The revision that made the key, counted from its last deletion.
+    /// The revision at which the key was last created.
     public let createRevision: Revision
     /// The revision that wrote this version.
     public let modRevision: Revision
-    /// How many times the key was written since it was made; the first write is 1.
+    /// The number of writes since the key was created, starting at 1.
     public let version: UInt64
-    /// The id of the lease that the key ends with.
+    /// The id of the lease that the key is attached to.
     public let lease: String?
 
-    /// Makes an item.
+    /// Creates an item.
     public init(
         key: [UInt8], value: [UInt8], createRevision: Revision, modRevision: Revision, version: UInt64,
         lease: String? = nil
@@ -53,14 +53,14 @@ public struct Item: Sendable, Equatable {
     }
 }
 
-/// The keys from `start` up to but not including `end`, in the order of their bytes.
+/// A half-open range of keys in lexicographic byte order.
 public struct KeyRange: Sendable, Hashable {
-    /// The first key that may be in the range.
+    /// The inclusive lower bound.
     public let start: [UInt8]
-    /// The first key beyond the range; nil if there is none.
+    /// The exclusive upper bound, or nil if the range is unbounded.
     public let end: [UInt8]?
 
-    /// Makes the range; it is empty if `end` is not above `start`.
+    /// Creates a range. It is empty unless `end` is above `start`.
     public init(start: [UInt8], end: [UInt8]?) {
         self.start = start
         self.end = end
@@ -74,7 +74,7 @@ public struct KeyRange: Sendable, Hashable {
         KeyRange(start: prefix, end: successor(ofPrefix: prefix))
     }
 
-    /// Nothing but `key`.
+    /// The range that contains only `key`.
     public static func only(_ key: [UInt8]) -> KeyRange { KeyRange(start: key, end: key + [0]) }
 
     /// Whether no key can be in the range.
@@ -90,7 +90,7 @@ public struct KeyRange: Sendable, Hashable {
         return key.lexicographicallyPrecedes(end)
     }
 
-    /// The first key that is above all keys with this prefix; nil if all of its bytes are 255.
+    /// Returns the first key above all keys with this prefix, or nil if all its bytes are 255.
     static func successor(ofPrefix prefix: [UInt8]) -> [UInt8]? {
         var bound = prefix
         while let last = bound.popLast() {

@@ -1,27 +1,27 @@
 public import Primitives
 
-// Applying commands. It uses nothing but the command and the state, so that replicas agree; a command is
-// checked as a whole before anything is changed.
+// Applies commands. The result depends only on the command and the state, so that replicas agree. A command
+// is fully validated before anything changes.
 
 extension Keyspace {
-    /// Applies the next log entry's command. See ``skip(index:term:)`` for what is demanded of `index`.
+    /// Applies the command of the next log entry. See ``skip(index:term:)`` for the requirement on `index`.
     public mutating func apply(_ command: Command, index: LogIndex, term: Term) -> Outcome {
         apply(encoded: command.encode(), index: index, term: term)
     }
 
-    /// Applies the next log entry's command from its binary form, without copying more of it than is kept.
+    /// Applies the encoded command of the next log entry, copying only the bytes that are stored.
     ///
-    /// Bytes that are no command change nothing and are refused. See ``skip(index:term:)`` for what is
-    /// demanded of `index`.
+    /// A malformed command is rejected and changes nothing. See ``skip(index:term:)`` for the requirement on
+    /// `index`.
     public mutating func apply(encoded payload: [UInt8], index: LogIndex, term: Term) -> Outcome {
         guard let outcome = apply(encoded: payload, index: index, term: term, limit: .max) else {
-            preconditionFailure("a command that changes more than all keys")
+            preconditionFailure("a command exceeded an unlimited key count")
         }
         return outcome
     }
 
-    /// As ``apply(encoded:index:term:)``, but a command that may change more than `limit` keys is left alone:
-    /// then nothing has happened, and the answer is nil.
+    /// Like ``apply(encoded:index:term:)``, but returns nil without applying a command that may change more
+    /// than `limit` keys.
     public mutating func apply(
         encoded payload: [UInt8], index: LogIndex, term: Term, limit: Int
     ) -> Outcome? {
@@ -49,7 +49,7 @@ extension Keyspace {
         if access.isFounded, let sender,
             let denial = unsafe denial(of: command.operation, behind: fences, by: sender.judge)
         {
-            // It is not remembered under its key: it may be allowed when it comes again.
+            // A denial is not stored under the idempotency key, because a retry may be allowed.
             outcome = .refused(denial)
         } else if once != nil || coordination.outcomes.count > 0 {
             let principal = sender?.who.user ?? ""
@@ -144,7 +144,7 @@ extension Keyspace {
         return unsafe self.put(put, under: id, returnPrevious: returnPrevious)
     }
 
-    /// Writes a value under the lease with this id, which exists, or under none.
+    /// Writes a value and attaches it to the lease with this id, which must exist, or to none.
     mutating func put(_ put: PutView, under id: String?, returnPrevious: Bool) -> Outcome {
         revision = revision.next
         var text = id ?? ""
@@ -208,7 +208,7 @@ extension Keyspace {
         return .incremented(value: sum, revision: revision, version: written.version)
     }
 
-    /// What an increment of the key would make of it.
+    /// Returns the value that an increment would produce.
     func sum(of key: UnsafeRawBufferPointer, _ by: Int64) -> Result<Int64, Refusal> {
         var number: Int64 = 0
         if let record = unsafe current.find(Place(key))?.takeUnretainedValue() {
@@ -219,7 +219,7 @@ extension Keyspace {
         return overflow ? .failure(.overflow) : .success(sum)
     }
 
-    /// Decimal digits, with a minus sign if negative, and nothing else; nil unless it fits an `Int64`.
+    /// Parses decimal digits with an optional minus sign. Returns nil for other text or on overflow.
     private func parseInteger(_ text: UnsafeRawBufferPointer) -> Int64? {
         let isNegative = unsafe text.first == UInt8(ascii: "-")
         let digits = unsafe text.dropFirst(isNegative ? 1 : 0)
@@ -237,7 +237,7 @@ extension Keyspace {
         return number
     }
 
-    /// Writes are carried out in the order of their keys, so that the events of a revision are sorted.
+    /// Writes are applied in key order, so that the events of a revision are sorted.
     private mutating func batch(_ puts: [PutView], createOnly: Bool) -> Outcome {
         var order = unsafe puts.indices.sorted { a, b in
             let order = unsafe Place.compare(puts[a].key, puts[b].key)
@@ -273,7 +273,7 @@ extension Keyspace {
         return .compacted(target)
     }
 
-    // MARK: Changes of one key
+    // MARK: Single-key changes
 
     func refusal(of condition: Guard, for key: UnsafeRawBufferPointer) -> Refusal? {
         let record = unsafe current.find(Place(key))?.takeUnretainedValue()
@@ -286,14 +286,14 @@ extension Keyspace {
         return holds ? nil : .preconditionFailed(current: record?.modRevision)
     }
 
-    /// What became of a key, and the version before, which is in history now.
+    /// The result of a write, with the previous version, which the history now owns.
     @safe struct Written {
         let createRevision: Revision
         let version: UInt64
         let old: Unmanaged<Record>?
     }
 
-    /// Writes a value at ``revision``, which the caller has raised, under the lease with this id, or none.
+    /// Writes a value, optionally with a lease, at ``revision``, which the caller has already incremented.
     mutating func write(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, type: UnsafeRawBufferPointer? = nil,
         lease: UnsafeRawBufferPointer? = nil
@@ -337,7 +337,7 @@ extension Keyspace {
         }
     }
 
-    /// Deletes a key that exists at ``revision``, which the caller has raised.
+    /// Deletes an existing key at ``revision``, which the caller has already incremented.
     mutating func erase(_ key: UnsafeRawBufferPointer) -> Unmanaged<Record> {
         let old = unsafe current.removeExisting(at: Place(key))
         unsafe old._withUnsafeGuaranteedRef { old in
@@ -348,8 +348,8 @@ extension Keyspace {
         return unsafe old
     }
 
-    /// What was taken out of the current versions counts as history, and so does the mark of its deletion,
-    /// which names a cause of so many bytes.
+    /// Moves the size of a deleted record to the history totals, and adds that of its tombstone. `causeCount`
+    /// is the length of the lease id in the tombstone.
     mutating func retire(_ old: Record, causeCount: Int = 0) {
         let size = old.keyCount + old.valueCount
         logicalBytes -= size
@@ -359,7 +359,7 @@ extension Keyspace {
         historyCount += 1
     }
 
-    /// A version counts as history from now on.
+    /// Adds a superseded version to the history totals.
     mutating func keep(_ record: Record) {
         historyBytes += record.cost
         historyCount += 1

@@ -1,11 +1,11 @@
 public import Primitives
 
-// Changes by their places, for those who read on where they stopped. A place means something until the next
-// command: compaction moves all of them.
+// Access to changes by index, for readers that resume where they stopped. An index is valid only until the
+// next command, because compaction shifts them all.
 
 extension Keyspace {
-    /// The places of all changes with revisions from `revision` on, in the order of revision and key; empty
-    /// if that is still to come, a failure if some of them were compacted away.
+    /// Returns the indices of all changes from `revision` on, ordered by revision and key. The range is empty
+    /// for a future revision. Fails if any of the changes were compacted.
     public func changePlaces(from revision: Revision) -> Result<Range<Int>, ReadError> {
         guard revision > compactRevision else {
             return .failure(.compacted(compact: compactRevision, current: self.revision))
@@ -14,7 +14,7 @@ extension Keyspace {
         return .success(events.firstPlace(after: revision.previous)..<events.count)
     }
 
-    /// The change at a place that ``changePlaces(from:)`` gave.
+    /// Returns the change at an index from ``changeIndices(from:)``.
     public func change(at place: Int) -> Change {
         if let completed { return completed.change(at: place) }
         let event = events[place]
@@ -22,13 +22,13 @@ extension Keyspace {
         return Change(revision: event.revision, time: event.time, row: row)
     }
 
-    /// The revision of the change at a place.
+    /// Returns the revision of the change at an index.
     public func changeRevision(at place: Int) -> Revision {
         if let completed { return completed.changeRevision(at: place) }
         return events[place].revision
     }
 
-    /// What the key was before the change at a place; nil if it did not exist.
+    /// Returns the key's version before the change at an index, or nil if the key did not exist.
     public func previousRow(at place: Int) -> Row? {
         if let completed { return completed.previousRow(at: place) }
         guard let superseded = unsafe events[place].superseded else { return nil }
@@ -36,7 +36,7 @@ extension Keyspace {
         return record.isTombstone ? nil : Row(record)
     }
 
-    /// The place after the last change of the revision that the change at `place` belongs to.
+    /// Returns the index after the last change that has the same revision as the change at `index`.
     public func endOfRevision(at place: Int) -> Int {
         if let completed { return completed.endOfRevision(at: place) }
         // Usually each revision has one change.

@@ -1,10 +1,10 @@
 public import Primitives
 
-// History is bounded without a background task: each command frees a few versions that are due. What is due
-// depends on nothing but commands, so that replicas free the same versions at the same entry.
+// History is compacted without a background task: each command frees a few expired versions. Expiry depends
+// only on the commands, so all replicas free the same versions at the same log entry.
 
 extension Keyspace {
-    /// Frees some of the history that is due, after a command that added `added` changes.
+    /// Frees some expired history after a command that added `added` changes.
     mutating func freeHistory(added: Int) {
         var steps = min(limits.stepsPerCommand + 2 * added, limits.maximumStepsPerCommand)
         while steps > 0, let oldest = oldestEvent() {
@@ -23,15 +23,15 @@ extension Keyspace {
         return events.first
     }
 
-    /// Whether a command that does nothing would free something: history that nobody can read any more, or
-    /// that is more than was to be kept at that time.
+    /// Returns whether a no-op command would free history, because it is already compacted or exceeds the
+    /// retention limits at `time`.
     public func hasHistoryToFree(at time: WallTime) -> Bool {
         guard let oldest = events.first else { return false }
         return oldest.revision <= compactRevision || isDue(oldest.revision, oldest.time, at: time)
     }
 
-    /// The revision at which to compact so that about half of the changes that can be read are given up; nil
-    /// if there is nothing to give up, or it is not all there yet.
+    /// The compaction revision that would discard about half of the readable changes. Nil if there are none
+    /// or the history has a backlog.
     public var middleOfHistory: Revision? {
         guard isHistoryComplete else { return nil }
         let first = events.firstPlace(after: compactRevision)
@@ -49,8 +49,8 @@ extension Keyspace {
         return now.milliseconds - time.milliseconds >= historyBounds.maximumAge
     }
 
-    /// Frees what nobody can read any more once the change itself is below the compact revision: the
-    /// version it superseded and, if it was a deletion, its own mark.
+    /// Frees the records that become unreadable when an event is compacted: the version that it superseded
+    /// and, for a deletion, its tombstone.
     mutating func free(_ event: Event) {
         if let old = unsafe event.superseded {
             unsafe old._withUnsafeGuaranteedRef { if !$0.isTombstone { forget($0) } }
@@ -58,7 +58,7 @@ extension Keyspace {
         if event.isDelete {
             let mark = unsafe event.record.takeUnretainedValue()
             forget(mark)
-            // If the key was written again, the change that did it holds the mark.
+            // If the key was written again, that later event owns the tombstone.
             let newest = unsafe deleted.find(Place(mark.key))?.takeUnretainedValue()
             if newest === mark { unsafe deleted.removeExisting(at: Place(mark.key)).release() }
         }

@@ -1,40 +1,41 @@
 public import Primitives
 
-// What is different between two revisions, found from the changes between them or, where these are many more
-// than the keys of the range, from the newest versions of its keys.
+// Computes the diff between two revisions. It scans the changes between them or, if those far outnumber the
+// keys of the range, the keys' newest versions.
 
-/// A key that is not at a later revision what it was at an earlier one.
+/// A key that differs between two revisions.
 public struct Difference: Sendable {
-    /// What became of the key.
+    /// How a key differs.
     public enum Kind: String, Sendable { case added, changed, deleted }
 
-    /// The version at the earlier revision; nil if the key did not exist.
+    /// The version at the earlier revision, or nil if the key did not exist.
     public let old: Row?
-    /// The version at the later revision; nil if the key did not exist.
+    /// The version at the later revision, or nil if the key did not exist.
     public let new: Row?
-    /// The last change of the key up to the later revision.
+    /// The revision of the key's last change up to the later revision.
     public let revision: Revision
-    /// When that was.
+    /// The time of that change.
     public let time: WallTime?
     package let key: [UInt8]
 
-    /// What became of the key. It counts as changed if it was written, even to the same value.
+    /// How the key differs. Any write counts as a change, even one with the same value.
     public var kind: Kind { old == nil ? .added : new == nil ? .deleted : .changed }
 }
 
-/// A part of the differences between two revisions.
+/// A page of the differences between two revisions.
 public struct DifferencePage: Sendable {
-    /// The differences in the order of their keys.
+    /// The differences in key order.
     public let items: [Difference]
-    /// Whether there are more after the last one, whose key is the cursor to go on with.
+    /// Whether more differences follow. The last key is the cursor for the next page.
     public let more: Bool
 }
 
 extension Keyspace {
-    /// Which keys of a range are different at revision `to` from what they were at revision `from`, which
-    /// must not be later. `cursor` is the last key of the page before.
+    /// Returns the keys of a range that differ between revisions `from` and `to`, where `from` must not be
+    /// later. `cursor` is the last key of the previous page.
     ///
-    /// It costs as much as the changes between the revisions, or as much as the range if that is less.
+    /// The cost is proportional to the number of changes between the revisions or to the size of the range,
+    /// whichever is less.
     public func differences(
         in range: KeyRange, from: Revision, to: Revision, limit: Int = .max, after cursor: [UInt8]? = nil
     ) -> Result<DifferencePage, ReadError> {
@@ -53,7 +54,7 @@ extension Keyspace {
         return .success(DifferencePage(items: items, more: more))
     }
 
-    /// As above, from the changes or from the keys as `fromChanges` says.
+    /// Like the public overload, but `fromChanges` can force a scan of the changes or of the keys.
     func differences(
         in range: KeyRange, from: Revision, to: Revision, limit: Int = .max, after cursor: [UInt8]? = nil,
         fromChanges: Bool?
@@ -89,17 +90,17 @@ extension Keyspace {
         return .success(DifferencePage(items: items, more: more))
     }
 
-    /// So many changes are always gone through for a page.
+    /// Up to this many changes are always scanned directly.
     private static let shortSpan = 8_192
 
-    /// Whether it takes less to sort so many changes for every page than to walk over the range once.
+    /// Returns whether sorting this many changes for every page is cheaper than one scan of the range.
     private func isShort(_ changes: Int, _ range: KeyRange, limit: Int) -> Bool {
         if changes <= Self.shortSpan { return true }
         guard case .success(let keys) = countKeys(in: range) else { return false }
         return Double(changes) * Double(changes) <= Double(limit) * Double(keys)
     }
 
-    /// The last version that the changes at `span` made of each key of a range, in the order of the keys.
+    /// Returns, in key order, the last version that the events in `span` wrote for each key of a range.
     private func heads(_ span: Range<Int>, in range: KeyRange) -> [Record] {
         var found: [Record] = []
         unsafe range.withPlaces { start, end in

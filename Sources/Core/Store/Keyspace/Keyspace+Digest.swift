@@ -1,12 +1,12 @@
 import Primitives
 
-/// A 64-bit checksum of a sequence of words: good against accidents, not against an enemy.
+/// A non-cryptographic 64-bit checksum of a sequence of words.
 struct WordHash: Sendable, Equatable {
     private(set) var value: UInt64 = 0x243f_6a88_85a3_08d3
 
     init() {}
 
-    /// Goes on from where another one was.
+    /// Resumes from a saved value.
     init(restoring value: UInt64) { self.value = value }
 
     mutating func add(_ word: UInt64) {
@@ -35,8 +35,8 @@ struct WordHash: Sendable, Equatable {
 }
 
 extension Keyspace {
-    /// A checksum of everything that decides what this state answers and becomes: equal on all replicas at
-    /// equal ``appliedIndex``, and after a checkpoint was restored. It reads every record.
+    /// A checksum of the whole replicated state. It is equal on all replicas at the same ``appliedIndex``,
+    /// even after restoring a checkpoint. Computing it reads every record.
     public var digest: UInt64 {
         if let completed { return completed.digest }
         var hash = WordHash()

@@ -1,23 +1,23 @@
 public import Primitives
 
-/// A part of a range in which keys that go on after a delimiter are folded into one prefix.
+/// A page of a listing in which keys that contain a delimiter are grouped into common prefixes.
 public struct FoldedPage: Sendable {
     /// The revision at which the range was read.
     public let revision: Revision
-    /// Keys without the delimiter, in the order of their bytes.
+    /// The keys without the delimiter, in key order.
     public let rows: [Row]
-    /// What the other keys begin with, up to and with their first delimiter, in the order of the bytes.
+    /// The distinct prefixes of the other keys, up to and including the first delimiter, in key order.
     public let commonPrefixes: [[UInt8]]
-    /// The cursor to go on after; nil if nothing is left.
+    /// The cursor for the next page, or nil if this is the last.
     public let next: [UInt8]?
 }
 
 extension Keyspace {
-    /// Lists a range as a folder: keys that hold `delimiter` after their first `skipping` bytes are folded
-    /// into one common prefix. Folded keys are not walked through but passed over.
+    /// Lists a range like a directory. Keys that contain `delimiter` after their first `skipping` bytes are
+    /// grouped into common prefixes, and skipped without being scanned.
     ///
-    /// `limit` counts rows and prefixes together. `cursor` is the ``FoldedPage/next`` of the page before.
-    /// `delimiter` must not be empty.
+    /// `limit` counts rows and prefixes together. `cursor` is the ``DelimitedPage/next`` of the previous
+    /// page. `delimiter` must not be empty.
     public func fold(
         _ range: KeyRange, by delimiter: [UInt8], skipping: Int, at revision: Revision? = nil,
         limit: Int = .max, after cursor: [UInt8]? = nil
@@ -61,8 +61,8 @@ extension Keyspace {
 }
 
 extension KeyRange {
-    /// What is left of the range after a row or, if the cursor holds the delimiter, after all keys that are
-    /// folded into it. No row of a folded page holds the delimiter, so the two can't be mixed up.
+    /// Returns the rest of the range after a row or, if the cursor contains the delimiter, after all keys
+    /// with that common prefix. Rows in a page never contain the delimiter, so this is unambiguous.
     fileprivate func folded(after cursor: [UInt8], by delimiter: [UInt8], _ skipping: Int) -> KeyRange? {
         let prefix = unsafe cursor.withUnsafeBytes { unsafe Store.prefix(of: $0, by: delimiter, skipping) }
         guard let prefix else { return continued(after: cursor, descending: false) }
@@ -71,7 +71,7 @@ extension KeyRange {
     }
 }
 
-/// The bytes of `key` up to and with the first delimiter after `skipped` bytes, nil if there is none.
+/// Returns `key` up to and including the first delimiter after `skipped` bytes, or nil if there is none.
 private func prefix(of key: UnsafeRawBufferPointer, by delimiter: [UInt8], _ skipped: Int) -> [UInt8]? {
     var place = max(0, skipped)
     while place + delimiter.count <= key.count {

@@ -2,32 +2,31 @@ public import Primitives
 
 /// One change of one key.
 public struct Change: Sendable {
-    /// The revision that made the change.
+    /// The revision of the change.
     public let revision: Revision
-    /// The time of the command as the store counts it, which never goes back; nil for a version older than
-    /// the history that is kept.
+    /// The log time of the command, which is monotonic. Nil for a version older than the retained history.
     public let time: WallTime?
-    /// The version written; of a deletion a row with the key, no value and version 0.
+    /// The written version. For a deletion, a row with the key, no value and version 0.
     public let row: Row
-    /// Whether the key was deleted; otherwise it was written.
+    /// Whether the key was deleted instead of written.
     public var isDelete: Bool { unsafe row.record.isTombstone }
     /// A copy of the key.
     public var key: [UInt8] { row.key }
 }
 
-/// A part of a key's history.
+/// A page of a key's history.
 public struct HistoryPage: Sendable {
-    /// The changes in the order asked for.
+    /// The changes in the requested order.
     public let changes: [Change]
-    /// Whether there are more after the last one, whose revision is the cursor to go on with.
+    /// Whether more changes follow. The last revision is the cursor for the next page.
     public let more: Bool
 }
 
 extension Keyspace {
-    /// A key's changes, oldest first unless `descending`; `cursor` is the last revision of the page before.
-    /// What came after the revision `last` is left out.
+    /// Returns a key's changes up to revision `last`, oldest first unless `descending`. `cursor` is the last
+    /// revision of the previous page.
     ///
-    /// It begins with the version in force at the compact revision, if there was one.
+    /// The history starts with the version that was current at the compact revision, if any.
     public func history(
         of key: [UInt8], after cursor: Revision? = nil, upTo last: Revision = Revision(UInt64.max - 1),
         limit: Int = .max, descending: Bool = false
@@ -53,8 +52,7 @@ extension Keyspace {
         return HistoryPage(changes: changes, more: more)
     }
 
-    /// Calls `body` for each change with a revision above `revision`, in the order of revision and key,
-    /// until it says false.
+    /// Calls `body` for each change after `revision`, ordered by revision and key, until it returns false.
     public func changes(since revision: Revision, _ body: (Change) -> Bool) -> Result<Void, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
         if let completed { return completed.changes(since: revision, body) }

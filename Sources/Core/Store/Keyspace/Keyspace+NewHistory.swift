@@ -1,13 +1,14 @@
 public import Primitives
 
 extension Keyspace {
-    /// The least gap between a backup's counters and those of its restore when no clock can be used.
+    /// The minimum gap between a backup's counters and those of the restored cluster, for when no clock can
+    /// be used.
     public static let countersBetweenHistories: UInt64 = 1_000_000_000
 
-    /// Returns all keys to their versions at a time, and drops the history. Other resources have no history
-    /// and stay as they are; a key whose lease is gone does not come back.
+    /// Reverts all keys to their versions at a time, and drops the history. Other resources have no history
+    /// and are unchanged. A key whose lease has ended is not restored.
     ///
-    /// Returns false, and changes nothing, if the history does not reach back so far.
+    /// Returns false, and changes nothing, if the history does not reach back that far.
     public mutating func returnKeys(to time: WallTime) -> Bool {
         guard let past = revision(notAfter: time),
             case .success(let page) = differences(in: .all, from: past, to: revision)
@@ -23,7 +24,8 @@ extension Keyspace {
                 unsafe difference.key.withUnsafeBytes { _ = unsafe erase($0) }
             }
         }
-        // The old cluster has used the next revision for another write, so keys get their old ones back.
+        // The old cluster used the next revision for a different write, so the keys keep their original
+        // revisions.
         revision = last
         dropHistory()
         for row in returned { unsafe current.insert(row.record) }
@@ -65,8 +67,8 @@ extension Keyspace {
         forgetMembers()
     }
 
-    /// The revision at which this history began if it was restored, else zero. Smaller ones are those of
-    /// other histories, in which a key may have had any value.
+    /// The revision at which this history began if it was restored, and otherwise zero. Lower revisions
+    /// belong to other histories, in which a key may have had any value.
     public var firstRevision: Revision {
         history.origin == nil ? .zero : coordination.only(.firstRevision, or: Revision.zero) ?? .zero
     }
@@ -76,7 +78,7 @@ extension Keyspace {
         history = stamp
     }
 
-    /// Moves the revision, and the counter behind all tokens, ids and receipts.
+    /// Advances the revision and the counter behind all tokens, ids and receipts.
     mutating func advanceCounters(to next: (UInt64) -> UInt64) {
         dropHistory()
         revision = Revision(next(revision.rawValue))

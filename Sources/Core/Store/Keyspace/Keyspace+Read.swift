@@ -1,27 +1,27 @@
 public import Primitives
 
-// Reads. At the current revision they look at the map of current versions alone. At an older one they go back
-// from the newest version of each key, which is in that map or is the mark of a deletion.
+// Reads at the current revision use only the map of current versions. Reads at an older revision walk back
+// from each key's newest version, which is either in that map or a tombstone.
 
-/// A part of a range.
+/// A page of a range read.
 public struct Page: Sendable {
     /// The revision at which the range was read.
     public let revision: Revision
-    /// What was found, in the order asked for.
+    /// The rows in the requested order.
     public let rows: [Row]
-    /// Whether the range goes on after the last row, whose key is the cursor to go on with.
+    /// Whether more rows follow. The last key is the cursor for the next page.
     public let more: Bool
     /// Copies of the rows.
     public var items: [Item] { rows.map(\.item) }
 }
 
 extension Keyspace {
-    /// The key's version at a revision (the current one by default), nil if it did not exist then.
+    /// Returns the key's version at a revision (the current one by default), or nil if it did not exist then.
     public func get(_ key: [UInt8], at revision: Revision? = nil) -> Result<Item?, ReadError> {
         row(key, at: revision).map { $0?.item }
     }
 
-    /// As ``get(_:at:)``, without a copy.
+    /// Like ``get(_:at:)``, but without copying.
     public func row(_ key: [UInt8], at revision: Revision? = nil) -> Result<Row?, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
         guard shows(key) else { return .success(nil) }
@@ -35,9 +35,10 @@ extension Keyspace {
         }
     }
 
-    /// A page of a range, in ascending order of the keys unless `descending`.
+    /// Returns a page of a range, in ascending key order unless `descending`.
     ///
-    /// `cursor` is the last key of the page before; pages read with the first one's revision fit together.
+    /// `cursor` is the last key of the previous page. Pages are consistent if all are read at the first one's
+    /// revision.
     public func range(
         _ range: KeyRange, at revision: Revision? = nil, limit: Int = .max, after cursor: [UInt8]? = nil,
         descending: Bool = false
@@ -56,9 +57,9 @@ extension Keyspace {
         return result.map { Page(revision: revision ?? self.revision, rows: rows, more: more) }
     }
 
-    /// Calls `body` for each key of a range, in order, until it says false. Copies nothing.
+    /// Calls `body` for each key of a range in order, without copying, until it returns false.
     ///
-    /// It is faster if it knows whether `body` looks at the values: `withValues`.
+    /// Pass false for `withValues` if `body` does not read the values, which saves prefetching them.
     public func forEach(
         in range: KeyRange, at revision: Revision? = nil, after cursor: [UInt8]? = nil,
         descending: Bool = false, withValues: Bool = true, _ body: (Row) -> Bool
@@ -86,7 +87,8 @@ extension Keyspace {
         return .success(())
     }
 
-    /// How many keys a range holds. At the current revision this looks at one leaf in sixty-four keys.
+    /// Returns the number of keys in a range. At the current revision it visits only the leaves, each with up
+    /// to 64 keys.
     public func countKeys(in range: KeyRange, at revision: Revision? = nil) -> Result<Int, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
         if let revision, revision < self.revision, let completed {
@@ -108,10 +110,10 @@ extension Keyspace {
         return .success(counts.reduce(0, +))
     }
 
-    /// How many cache lines a record takes on average.
+    /// The average number of cache lines per record.
     var usualLines: Int { Prefetch.lines(Record.headCount + logicalBytes / max(1, count)) }
 
-    /// Why nothing can be read at a revision, nil if something can.
+    /// Returns the reason that a revision cannot be read, or nil if it can.
     public func readError(at revision: Revision?) -> ReadError? {
         guard let revision else { return nil }
         if revision > self.revision { return .future(current: self.revision) }
@@ -119,22 +121,21 @@ extension Keyspace {
         return nil
     }
 
-    /// A key's newest version, or the mark of its deletion as long as that is in history.
+    /// Returns a key's newest version, or its tombstone if that is still in the history.
     func newest(_ key: UnsafeRawBufferPointer) -> Record? {
         if let record = unsafe current.find(Place(key)) { return unsafe record.takeUnretainedValue() }
         guard deleted.count > 0 else { return nil }
         return unsafe deleted.find(Place(key))?.takeUnretainedValue()
     }
 
-    /// The version of a key that was in force at a revision, nil if it did not exist then; `head` is the
-    /// newest one.
+    /// Returns the version of a key at a revision, or nil if it did not exist then. `head` is the newest
+    /// version.
     private func version(of head: Record, at revision: Revision) -> Record? {
         let record = head.modRevision <= revision ? head : events.version(of: head, notAfter: revision)
         return record.flatMap { $0.isTombstone ? nil : $0 }
     }
 
-    /// Merges the keys that exist and those that were deleted into what was in force at a revision below the
-    /// current one.
+    /// Scans a range as it was at an earlier revision, including keys that have since been deleted.
     private func scanPast(
         from start: Place, to end: Place?, at revision: Revision, descending: Bool, _ body: (Record) -> Bool
     ) {
@@ -143,7 +144,7 @@ extension Keyspace {
         }
     }
 
-    /// Merges the newest versions of the keys that exist and the marks of those that were deleted.
+    /// Scans the current versions and the tombstones, merged in key order.
     func scanHeads(from start: Place, to end: Place?, descending: Bool, _ body: (Record) -> Bool) {
         withExtendedLifetime(self) {
             var present = unsafe SortedMap<ByKey>.Cursor(current)
@@ -183,7 +184,7 @@ extension Keyspace {
 }
 
 extension KeyRange {
-    /// What is left of the range after a cursor.
+    /// Returns the rest of the range after a cursor.
     func continued(after cursor: [UInt8]?, descending: Bool) -> KeyRange {
         guard let cursor else { return self }
         if descending {
@@ -193,7 +194,7 @@ extension KeyRange {
         return cursor.lexicographicallyPrecedes(start) ? self : KeyRange(start: cursor + [0], end: end)
     }
 
-    /// Lends the bounds to `body`.
+    /// Calls `body` with the bounds as borrowed search keys.
     func withPlaces<Result>(_ body: (Place, Place?) -> Result) -> Result {
         unsafe start.withUnsafeBytes { start in
             guard let end else { return unsafe body(Place(start), nil) }

@@ -1,10 +1,10 @@
 public import Primitives
 
-// The past by the clock. Every change carries the time of its command, and these never go back from one
-// revision to the next, so the events are sorted by time as well.
+// Reads by time. Every change carries its command's log time, which never decreases between revisions, so the
+// events are also sorted by time.
 
 extension EventLog {
-    /// The place of the first event that is later than a time.
+    /// Returns the index of the first event later than `time`.
     func firstPlace(after time: WallTime) -> Int {
         var (low, high) = (0, count)
         while low < high {
@@ -16,11 +16,11 @@ extension EventLog {
 }
 
 extension Keyspace {
-    /// Every instant from this one on can be read; nil if all can, since nothing was compacted yet.
+    /// The earliest time that can be read, or nil if nothing has been compacted.
     ///
-    /// It is the time of the oldest change that is kept and not below the compact revision. What was in force
-    /// before it has no time any more, so an earlier instant is refused even if the compact revision would
-    /// be the answer.
+    /// It is the time of the oldest retained change at or above the compact revision. The time of the state
+    /// before it is no longer known, so an earlier time is rejected even if it would resolve to the compact
+    /// revision.
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }
         if let completed { return completed.oldestTime }
@@ -28,10 +28,10 @@ extension Keyspace {
         return place < events.count ? events[place].time : lastTime
     }
 
-    /// The last revision whose commit time is not after an instant; nil if that was compacted away.
+    /// Returns the last revision committed at or before `instant`, or nil if it was compacted.
     ///
-    /// Of several revisions at exactly that time it is the last one. Before the first change of a store that
-    /// was never compacted it is revision 1, the empty store. Takes as many steps as a binary search.
+    /// Of several revisions with exactly that time, it returns the last. Before the first change of a store
+    /// that was never compacted, it returns revision 1, the empty store. It uses a binary search.
     public func revision(notAfter instant: WallTime) -> Revision? {
         if let oldest = oldestTime, instant < oldest { return nil }
         if let completed { return completed.revision(notAfter: instant) }
@@ -40,7 +40,7 @@ extension Keyspace {
         return place == 0 ? Revision(1) : max(events[place - 1].revision, compactRevision)
     }
 
-    /// When a revision was committed; nil of the empty store's, and if its changes are gone.
+    /// Returns the commit time of a revision. Nil for the empty store's revision and for compacted ones.
     public func time(of revision: Revision) -> WallTime? {
         guard revision > .zero else { return nil }
         if let completed { return completed.time(of: revision) }

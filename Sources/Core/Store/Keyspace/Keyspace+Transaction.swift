@@ -1,24 +1,24 @@
 import Primitives
 
-// Transactions. First all conditions are evaluated, which chooses the steps; then whatever could refuse one
-// of them is looked at; only then is anything changed.
+// Applies transactions in three phases: evaluate the conditions to select the steps, validate those steps,
+// and only then change the state.
 
-/// The steps that the conditions have chosen, in their order.
+/// The steps that the conditions selected, in order.
 private struct Choice {
-    /// What each place of a transaction's results will hold.
+    /// The shape of a transaction's results.
     indirect enum Result {
         case step(Int)
         case transaction(succeeded: Bool, [FailedCondition], [Result])
     }
 
     var steps: [Transaction.Step] = []
-    /// Where each stands, from the outermost transaction on.
+    /// The path of each step through the nested transactions, outermost first.
     var places: [[Int]] = []
 }
 
 extension Keyspace {
-    /// What a transaction would do now, and what it would return; changes nothing. Of a transaction that only
-    /// reads this is all there is.
+    /// Returns the outcome that a transaction would have now, without changing anything. This fully executes
+    /// a read-only transaction.
     public func evaluate(_ transaction: Transaction) -> Outcome {
         var scratch = self
         if let viewer = scratch.viewer.take() {
@@ -57,7 +57,7 @@ extension Keyspace {
             return .refused(.transaction(.step(at: choice.places[place], refusal)))
         }
         var results = [TransactionOutcome.Result?](repeating: nil, count: choice.steps.count)
-        // Leases are found and made before anything is read, so that reads see the ids that there will be.
+        // Resolve and create leases before the reads, so that they see the final lease ids.
         let before = coordination
         let steps = settleLeases(of: choice.steps)
         guard read(steps, into: &results) else {
@@ -96,7 +96,7 @@ extension Keyspace {
         return .transaction(succeeded: failed.isEmpty, failed, nodes)
     }
 
-    /// Why a condition does not hold; nil if it does.
+    /// Returns the details of a failed condition, or nil if it holds.
     private func failure(of condition: Transaction.Condition, at index: Int) -> FailedCondition? {
         if case .count(let range, let comparison, let number) = condition {
             guard case .success(let count) = countKeys(in: range) else { return nil }
@@ -132,7 +132,7 @@ extension Keyspace {
             holds = comparison.holds(found ?? 0, number)
         case .lease(_, let id, let isWanted):
             lease = row?.lease
-            // Byte by byte: ids that Unicode holds for equal are different leases.
+            // Compare bytes: canonically equivalent Unicode ids are different leases.
             holds = (lease ?? "").utf8.elementsEqual(id.utf8) == isWanted
         case .count, .leaseExists, .held: holds = true
         }
@@ -142,7 +142,7 @@ extension Keyspace {
                 index: index, found: found, revision: row?.modRevision.rawValue ?? 0, lease: lease)
     }
 
-    /// The state after some steps.
+    /// Returns the state after applying some steps.
     private func after(_ steps: [Transaction.Step]) -> Keyspace {
         var state = self
         var isChanged = false
@@ -164,8 +164,8 @@ extension Keyspace {
         }
     }
 
-    /// Carries out what reads. Where a read follows a write, all is done on a copy, in the order of the
-    /// steps. False if that is too much.
+    /// Executes the read steps. If a read follows a write, all steps run in order on a copy. Returns false if
+    /// the read limit is exceeded.
     private func read(_ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]) -> Bool {
         var scratch = self
         var hasWritten = false
@@ -195,7 +195,7 @@ extension Keyspace {
         return true
     }
 
-    /// Carries out what writes, in the order of the keys, so that the events of a revision are sorted.
+    /// Executes the write steps in key order, so that the events of a revision are sorted.
     private mutating func write(
         _ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]
     ) {
@@ -213,15 +213,15 @@ extension Keyspace {
             results[place] = .wrote(carryOut(steps[place], base: base, &isChanged))
         }
         carryOutQueues(steps, into: &results)
-        // Each that changed something has told the same revision.
+        // Deletions that changed nothing must report the same revision as the other writes.
         for place in steps.indices {
             guard case .wrote(.deleted(0, _, _)) = results[place] else { continue }
             results[place] = .wrote(.deleted(count: 0, revision: revision, previous: nil))
         }
     }
 
-    /// Carries out a write as if it were the only one after revision `base`; the revision afterwards is the
-    /// next one if it, or one before it, has changed something.
+    /// Applies a write as if it were the only one after revision `base`. Afterwards the revision is
+    /// `base.next` if this or an earlier write changed anything.
     private mutating func carryOut(
         _ step: Transaction.Step, base: Revision, _ isChanged: inout Bool
     ) -> Outcome {
@@ -253,7 +253,8 @@ extension Keyspace {
                         PutView(key: key, value: value), under: id, returnPrevious: returnPrevious)
                 }
             }
-        case .get, .list, .transaction, .enqueue, .acknowledge: preconditionFailure("no write: \(step)")
+        case .get, .list, .transaction, .enqueue, .acknowledge:
+            preconditionFailure("the step is not a write: \(step)")
         }
         if revision > base { isChanged = true }
         revision = isChanged ? base.next : base
@@ -274,7 +275,7 @@ extension Keyspace {
 }
 
 extension Transaction.Condition {
-    /// The key that it is about, nil if it is about a range.
+    /// The key that the condition tests, or nil if it does not test a single key.
     public var key: [UInt8]? {
         switch self {
         case .value(let key, _, _), .revision(let key, _, _), .createRevision(let key, _, _),

@@ -1,12 +1,12 @@
 import Primitives
 
-// The log's time follows the leader's clock and never goes back by itself. A clock that was ahead, as that of
-// a machine that took its hardware clock's local time for UTC, takes the log's time with it. When the clock
-// is set right the leader says so in the log: what has a time that never was is moved to where it belongs.
+// The log time follows the leader's clock and never decreases by itself. A clock that runs ahead, for example
+// because a local-time hardware clock was read as UTC, moves the log time into the future. Once the clock is
+// corrected, the leader commits a command that rewinds the log time and corrects the affected timestamps.
 
 extension Keyspace {
-    /// It is `time`, and the log's time was ahead of that. What happened since the error began keeps its
-    /// order and its distances, and nothing is in the future.
+    /// Rewinds the log time to `time`. Later timestamps keep their order and spacing, and none remains in the
+    /// future.
     mutating func turnBack(to time: WallTime) {
         let error = lastTime.milliseconds - time.milliseconds
         guard error > 0 else { return }
@@ -19,16 +19,16 @@ extension Keyspace {
 }
 
 extension WallTime {
-    /// A time that was told by a clock which was ahead by so many milliseconds; earlier ones than `time` were
-    /// not.
+    /// Corrects a time that came from a clock that was `error` milliseconds ahead. Times up to `time` are
+    /// assumed correct.
     func turnedBack(to time: WallTime, by error: Int64) -> WallTime {
         self > time ? WallTime(milliseconds: milliseconds - error) : self
     }
 }
 
 extension Coordination {
-    /// Tasks that are ready stand in the order of their times. Those from the future would stand behind all
-    /// that come until then.
+    /// Ready tasks are ordered by due time, so tasks with a future time would otherwise wait behind all new
+    /// ones.
     fileprivate mutating func turnBackTasks(to time: WallTime, by error: Int64) {
         var early: [TaskID] = []
         forEach(RowKey(.readyTask)) { key, _ in

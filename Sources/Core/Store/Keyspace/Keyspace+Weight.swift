@@ -1,10 +1,10 @@
 import Primitives
 
-// Whether a command changes so many keys that whoever waits for the state would notice.
+// Estimates whether a command changes so many keys that applying it would delay other requests.
 
 extension Keyspace {
-    /// Whether a command may change more than `limit` keys. Where that is dear to know it says yes rather
-    /// than no.
+    /// Returns whether a command may change more than `limit` keys. If that is expensive to determine, it
+    /// errs towards true.
     func changesMore(than limit: Int, _ operation: borrowing OperationView) -> Bool {
         guard count > limit else { return false }
         return switch unsafe operation {
@@ -12,10 +12,10 @@ extension Keyspace {
             unsafe countKeys(KeyRange(start: [UInt8](start), end: end.map { unsafe [UInt8]($0) })) > limit
         case .transaction(let transaction): countKeys(transaction) > limit
         case .coordinate(.act(let action)) where action.value is PutQuota:
-            // All keys under the prefix are counted.
+            // Setting a quota scans all keys under the prefix.
             countKeys(.prefix(Array((action.value as? PutQuota)?.quota.prefix.utf8 ?? "".utf8))) > limit
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit
-        // What these change has come with them.
+        // The cost of these operations is bounded by the size of the command.
         default: false
         }
     }

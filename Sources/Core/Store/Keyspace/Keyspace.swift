@@ -1,71 +1,71 @@
 public import Primitives
 
-/// The replicated keyspace: a value whose copies are free.
+/// The replicated keyspace, a copy-on-write value that is cheap to copy.
 ///
-/// Every replica applies the same log entries in the same order and so comes to the same state, byte for
-/// byte. `let frozen = keyspace` keeps one revision for as long as anyone needs it, on any thread.
+/// Every replica applies the same log entries in the same order and reaches a byte-identical state. `let
+/// frozen = keyspace` takes a snapshot that can be read for any length of time, on any thread.
 public struct Keyspace: Sendable {
-    /// Grows by one with each command that changes something; an empty store is at 1.
+    /// Incremented by each command that changes a key. An empty store is at revision 1.
     public internal(set) var revision = Revision(1)
-    /// Revisions below this one can't be read any more; zero if nothing was compacted.
+    /// The oldest readable revision, or zero if nothing has been compacted.
     public internal(set) var compactRevision = Revision.zero
-    /// The last log entry that was applied or skipped.
+    /// The index of the last log entry that was applied or skipped.
     public internal(set) var appliedIndex = LogIndex.zero
-    /// That entry's term.
+    /// The term of that entry.
     public internal(set) var appliedTerm = Term.zero
-    /// The greatest time of any command so far: it never goes back.
+    /// The log time: the greatest time of any command so far.
     public internal(set) var lastTime = WallTime(milliseconds: 0)
-    /// The bytes of all keys and current values.
+    /// The total size of all keys and current values in bytes.
     public internal(set) var logicalBytes = 0
-    /// How many superseded versions and marks of deletions are held.
+    /// The number of superseded versions and tombstones.
     public internal(set) var historyCount = 0
-    /// About the bytes that superseded versions and marks of deletion cost.
+    /// The approximate size of superseded versions and tombstones in bytes.
     public internal(set) var historyBytes = 0
-    /// How history is bounded, and how fast it is freed.
+    /// The default history limits and the compaction rate.
     public let limits: Limits
-    /// How history is bounded now: what was chosen last, or else what ``limits`` say.
+    /// The current history retention: the last configured values, or the defaults from ``limits``.
     public internal(set) var historyBounds: HistoryBounds
-    /// Which forms all members can read, so that they may be used.
+    /// The format level that all members support.
     public internal(set) var agreedLevel = FormatLevel.first
-    /// Which history this state belongs to.
+    /// Identifies the history that this state belongs to.
     public internal(set) var history = HistoryStamp()
     /// The identity of this history; nil until the cluster has agreed on one.
     public var historyID: HistoryID? { history.id }
-    /// Who is to belong to the cluster.
+    /// The desired cluster membership.
     public internal(set) var memberList = ClusterMembers()
-    /// Who may do what.
+    /// The users, roles and tokens.
     public internal(set) var access = Access()
-    /// Who has sent commands lately. No part of the state.
+    /// A cache of the principals of recent commands. It is not part of the replicated state.
     var recentPrincipals: [KnownPrincipal?] = []
-    /// The user whose coordination command is being applied, from ``FormatLevel/owners`` on. No part of the
-    /// state: nil between commands.
+    /// The user whose coordination command is being applied, from ``FormatLevel/owners`` on. It is not part
+    /// of the replicated state, and nil between commands.
     var sender: KnownPrincipal?
-    /// How much may be stored under some prefixes.
+    /// The storage quotas by key prefix.
     var quotas: [Quota] = []
-    /// On whose behalf this copy is read; nil: everything is shown.
+    /// The principal on whose behalf this copy is read, or nil if all keys are visible.
     var viewer: Viewer?
 
     /// The current version of each key.
     var current: SortedMap<ByKey>
-    /// The marks of deletions, of keys that do not exist but have history.
+    /// The tombstones of deleted keys that still have history.
     var deleted: SortedMap<ByKey>
-    /// Every change above the compact revision, and those below it that are still to be freed; with them the
+    /// All changes above the compact revision, plus older ones that have not been freed yet, with the
     /// versions that they superseded.
     var events = EventLog()
-    /// What is still to be put into the two.
+    /// The changes that have not yet been added to `deleted` and `events`.
     var backlog = Backlog()
 
-    /// What became of the last requests.
+    /// The results of recent requests.
     var requests = RequestLog()
-    /// What is agreed upon besides keys and values.
+    /// The replicated state other than keys and values.
     public internal(set) var coordination: Coordination
 
-    /// An empty store.
+    /// Creates an empty store.
     public init(limits: Limits = Limits()) {
         self.init(limits: limits, leafCapacity: 64, innerCapacity: 64)
     }
 
-    /// An empty store whose trees have small nodes, for tests.
+    /// Creates an empty store with custom tree node sizes, for tests.
     init(limits: Limits, leafCapacity: Int, innerCapacity: Int) {
         self.limits = limits
         historyBounds = HistoryBounds(limits)
@@ -74,24 +74,25 @@ public struct Keyspace: Sendable {
         coordination = Coordination(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
     }
 
-    /// Takes out what happened to coordination since it was taken out last.
+    /// Removes and returns the pending coordination notifications.
     public mutating func takeNews() -> [Coordination.News] {
         coordination.news.isEmpty ? [] : coordination.takeNews()
     }
 
-    /// How many keys there are.
+    /// The number of keys.
     public var count: Int { current.count }
 
-    /// Passes over a log entry that holds no command: a leader's first entry, or a configuration.
+    /// Skips a log entry without a command, such as a new leader's no-op or a configuration change.
     ///
-    /// Stops the process unless `index` is the one after ``appliedIndex``, as `apply` does: an entry left
-    /// out or applied twice would make this replica differ from the others for ever.
+    /// Like `apply`, it stops the process unless `index` directly follows ``appliedIndex``, because a missed
+    /// or repeated entry would make this replica diverge permanently.
     public mutating func skip(index: LogIndex, term: Term) { advance(to: index, term) }
 
     mutating func advance(to index: LogIndex, _ term: Term) {
         precondition(
-            index.rawValue == appliedIndex.rawValue + 1, "entry \(index) after \(appliedIndex)")
-        precondition(term >= appliedTerm, "term \(term) after \(appliedTerm)")
+            index.rawValue == appliedIndex.rawValue + 1,
+            "entry \(index) does not follow the applied index \(appliedIndex)")
+        precondition(term >= appliedTerm, "term \(term) is below the applied term \(appliedTerm)")
         appliedIndex = index
         appliedTerm = term
     }

@@ -1,22 +1,22 @@
 package import Primitives
 
-// How much may be stored under a prefix. It is judged where a write is applied, by what is there at that
-// moment: all replicas come to the same.
+// Storage quotas on key prefixes. They are checked when a write is applied, against the usage at that log
+// position, so all replicas reach the same decision.
 
-/// How many bytes the keys with a prefix, and their values, may take together.
+/// A limit on the total size of the keys with a prefix and their values.
 public struct Quota: Sendable, Equatable {
-    /// How the keys begin.
+    /// The key prefix.
     public package(set) var prefix = "" { didSet { start = Array(prefix.utf8) } }
-    /// So many at most.
+    /// The limit in bytes.
     public package(set) var most = 0
-    /// How many they take. It is counted from the keys, and stands in no row.
+    /// The current usage in bytes. It is computed from the keys and not stored.
     public internal(set) var used = 0
     fileprivate var start: [UInt8] = []
 
-    /// None.
+    /// Creates an empty quota.
     public init() {}
 
-    /// Byte by byte: texts that Unicode holds for equal are different prefixes.
+    /// Compares bytes: canonically equivalent Unicode strings are different prefixes.
     fileprivate func isFor(_ prefix: String) -> Bool { start.elementsEqual(prefix.utf8) }
 
     fileprivate func covers(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -27,16 +27,16 @@ public struct Quota: Sendable, Equatable {
 extension Quota: Fielded {
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
         try f("prefix", &prefix, .name.needed)
-        try f("max_bytes", &most, .number(0...1 << 50).needed, "how much may be stored, in bytes")
+        try f("max_bytes", &most, .number(0...1 << 50).needed, "the storage limit in bytes")
     }
 }
 
 extension Limits {
-    /// So many prefixes have quotas: each write looks at all of them.
+    /// The maximum number of quotas. Every write checks all of them.
     package static let quotas = 100
 }
 
-/// Says how much may be stored under a prefix.
+/// Sets the quota of a prefix.
 package struct PutQuota: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 11), needsRoom = true
     package var quota = Quota()
@@ -57,7 +57,7 @@ package struct PutQuota: AccessAction, AuthorizedAction {
         } else {
             var new = quota
             new.used = state.bytes(under: quota.prefix)
-            // In the order of the rows, so that all replicas name the same one.
+            // Keep the quotas in row order, so that all replicas report the same one in a rejection.
             let next = state.quotas.firstIndex { new.start.lexicographicallyPrecedes($0.start) }
             state.quotas.insert(new, at: next ?? state.quotas.count)
         }
@@ -66,7 +66,7 @@ package struct PutQuota: AccessAction, AuthorizedAction {
     }
 }
 
-/// Lets as much be stored under a prefix as there is room.
+/// Removes the quota of a prefix.
 package struct DeleteQuota: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 12)
     package var prefix = ""
@@ -84,16 +84,17 @@ package struct DeleteQuota: AccessAction, AuthorizedAction {
     }
 }
 
-// MARK: - What is used
+// MARK: - Usage
 
 extension Keyspace {
-    /// Quotas in the order of their prefixes, from the one after `cursor` on, with what is used of them.
+    /// Returns quotas with their usage in prefix order, starting after `cursor`.
     package func quotas(after cursor: String?, limit: Int) -> [Quota] {
         let rows: [Quota] = coordination.things(.quota, after: cursor, limit: limit)
         return rows.compactMap { row in quotas.first { $0.isFor(row.prefix) } }
     }
 
-    /// Reads the rows of a checkpoint and counts what is there; false if they make no sense.
+    /// Loads the quotas from a checkpoint's rows and computes their usage. Returns false if the rows are
+    /// malformed.
     mutating func recountQuotas() -> Bool {
         var (found, isSound): ([Quota], Bool) = ([], true)
         coordination.forEach(RowKey(.quota)) { key, bytes in
@@ -112,7 +113,7 @@ extension Keyspace {
         return isSound
     }
 
-    /// The bytes of the keys that begin like this, and of their values.
+    /// Returns the total size of the keys with this prefix and their values.
     fileprivate func bytes(under prefix: String) -> Int {
         var sum = 0
         _ = forEach(in: .prefix(Array(prefix.utf8)), withValues: false) { row in
@@ -122,20 +123,21 @@ extension Keyspace {
         return sum
     }
 
-    /// A key, or its value, takes so many bytes more, or fewer.
+    /// Adds `bytes`, which may be negative, to the usage of all quotas that cover the key.
     mutating func noteGrowth(of key: UnsafeRawBufferPointer, by bytes: Int) {
         for place in quotas.indices where unsafe quotas[place].covers(key) { quotas[place].used += bytes }
     }
 }
 
-// MARK: - What may be added
+// MARK: - Enforcement
 
 extension Keyspace {
-    /// What writes would add to each quota.
+    /// The number of bytes that pending writes would add to each quota.
     private struct Growth {
         var added: [Int]
 
-        /// Why that is too much; nil: it is not. Who makes less of what there is may always do so.
+        /// Returns the rejection if a quota would be exceeded. Writes that do not increase the usage are
+        /// always allowed.
         func refusal(_ quotas: [Quota]) -> Refusal? {
             for (quota, added) in zip(quotas, added) where added > 0 && quota.used + added > quota.most {
                 return .access(.overQuota(prefix: quota.prefix, most: quota.most, used: quota.used))
@@ -144,7 +146,7 @@ extension Keyspace {
         }
     }
 
-    /// Adds what the key takes more if it has a value of so many bytes, or none.
+    /// Adds the growth from giving a key a value of `count` bytes, or from deleting it if `count` is nil.
     private func add(_ key: UnsafeRawBufferPointer, _ count: Int?, to growth: inout Growth) {
         for place in quotas.indices where unsafe quotas[place].covers(key) {
             let old = unsafe current.find(Place(key))?._withUnsafeGuaranteedRef {
@@ -154,8 +156,8 @@ extension Keyspace {
         }
     }
 
-    /// Why an operation would store too much; nil: it would not, or its conditions do not hold. Transactions
-    /// are looked at once it is known what they do.
+    /// Returns the rejection if an operation would exceed a quota. Nil if it would not, or if its
+    /// precondition fails. Transactions are checked after their steps are selected.
     func overdraft(of operation: borrowing OperationView) -> Refusal? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         switch unsafe operation {
@@ -178,7 +180,8 @@ extension Keyspace {
         return growth.refusal(quotas)
     }
 
-    /// Why the chosen steps of a transaction would store too much. None changes a key that another one does.
+    /// Returns the rejection if a transaction's selected steps would exceed a quota. No two steps change the
+    /// same key.
     func overdraft(of steps: [Transaction.Step]) -> Refusal? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         for step in steps {
@@ -191,7 +194,8 @@ extension Keyspace {
                     guard case .success(let sum) = unsafe sum(of: key, by) else { return }
                     unsafe add(key, "\(sum)".utf8.count, to: &growth)
                 }
-            // What a range frees is not set off: it may be long.
+            // The space that a range deletion frees is not credited, because the range may be too large to
+            // scan.
             case .deleteRange, .get, .list, .transaction, .enqueue, .acknowledge: break
             }
         }

@@ -1,30 +1,31 @@
-// Whatever is done to the agreed state besides keys and values is a value of its own, which says what it
-// needs, does it, and says what it gives. `ActionTable` lists them all.
+// An action is a command on the replicated state other than keys and values. Each action type declares its
+// permissions, its effect and its output. `ActionTable` lists them all.
 
 package import Primitives
 
-/// Something that can be done to the agreed state. In the log it stands as its code and its fields.
+/// A command on the replicated state. It is encoded in the log as its code followed by its fields.
 package protocol Action: Fielded {
     associatedtype Given: ActionResult
     static var code: ActionCode { get }
-    /// Whether it adds to what is stored: then it is refused by a node without room, before it is proposed.
+    /// Whether the action adds to the stored data. If so, a node that is out of space rejects it before
+    /// proposing it.
     static var needsRoom: Bool { get }
-    /// Whether leases may end by it, and many keys with them.
+    /// Whether the action can end leases, and therefore delete many keys.
     static var endsLeases: Bool { get }
-    /// Not before the cluster has agreed on this level is it proposed.
+    /// The format level that the cluster must have agreed on before the action is proposed.
     static var leastLevel: FormatLevel { get }
-    /// The rights that somebody needs for it; nil: it is for everybody.
+    /// Returns the permissions that the caller needs, or nil if no authentication is needed.
     func needs(in state: Keyspace, by judge: Judge) -> [Need]?
     /// Whether it can grow the state although it is accepted when memory is full.
     func usesReserve(in state: Keyspace) -> Bool
     /// An estimate of the bytes that it adds to the state.
     var storedBytes: Int { get }
-    /// The existing lease that it attaches something to, which the caller must be allowed to use.
+    /// The existing lease that the action attaches something to. The caller must be allowed to use it.
     var attachedLease: String? { get }
-    /// Changes the state, or nothing if it throws.
+    /// Applies the action. If it throws, it must not have changed the state.
     func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> Given
-    /// What it gives while there is nothing, if a request may wait until there is something: it is tried
-    /// again whenever the row that it ``waitsFor`` has changed.
+    /// The empty result of an action that supports long polling. The action is retried whenever the row
+    /// ``waitsFor`` changes.
     static var nothing: Given? { get }
     var waitsFor: RowKey? { get }
 }
@@ -51,16 +52,16 @@ extension AuthorizedAction {
     package func needs(in _: Keyspace, by _: Judge) -> [Need]? { [permission] }
 }
 
-/// What came of an action.
+/// The result of an action.
 package protocol ActionResult: Coded, Equatable {
-    /// One without a number is that of several results, which begin with theirs.
+    /// A code without a number is shared by several cases, whose encodings begin with their own number.
     static var code: ActionCode { get }
-    /// Whether something new was made.
+    /// Whether a resource was created.
     var isNew: Bool { get }
-    /// Whether it gave nothing yet.
+    /// Whether nothing was available yet.
     var isEmpty: Bool { get }
-    /// Whether the request waits in the state now: its end comes later, as
-    /// ``Coordination/News/settled(_:_:)``.
+    /// Whether the request is now waiting. Its final outcome comes later, as
+    /// ``Coordination/Notification/settled(_:_:)``.
     var isWaiting: Bool { get }
     /// The result as an outcome: ``CoordinationOutcome/done(_:)``, unless its type has a case of its own.
     var outcome: CoordinationOutcome { get }
@@ -73,9 +74,9 @@ extension ActionResult {
     package var outcome: CoordinationOutcome { .done(AnyResult(self)) }
 }
 
-/// The first two bytes of an action, or of what came of one. They are never given to another one.
+/// The first two bytes of an encoded action or result. Codes must never be reused.
 package struct ActionCode: Hashable, Sendable {
-    /// The kind of thing that it is about.
+    /// Identifies the resource kind.
     package let family: UInt8
     package let number: UInt8
     package init(_ family: UInt8, _ number: UInt8 = 0) { (self.family, self.number) = (family, number) }
@@ -86,12 +87,12 @@ package struct ActionCode: Hashable, Sendable {
     }
 }
 
-/// An action of any kind.
+/// A type-erased action.
 public struct AnyAction: Sendable, Equatable, CustomStringConvertible {
     package let value: any Action
     package init(_ value: any Action) { self.value = value }
 
-    /// Whether they are the same in the log.
+    /// Compares the encoded actions.
     public static func == (a: AnyAction, b: AnyAction) -> Bool { a.bytes == b.bytes }
     /// The action's name and fields.
     public var description: String { "\(value)" }
@@ -107,21 +108,21 @@ public struct AnyAction: Sendable, Equatable, CustomStringConvertible {
         value.encode(into: &writer)
     }
 
-    /// Reads what follows the family.
+    /// Reads the bytes after the family code.
     init(family: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         guard let type = ActionTable.actions[ActionCode(family, try reader.byte())] else { throw .malformed }
         value = try type.init(reading: &reader)
     }
 }
 
-/// What came of an action of any kind.
+/// A type-erased action result.
 public struct AnyResult: Sendable, Equatable, CustomStringConvertible {
     package let value: any ActionResult
     package init(_ value: any ActionResult) { self.value = value }
 
-    /// Whether they are the same for whoever asks again.
+    /// Compares the wrapped results.
     public static func == (a: AnyResult, b: AnyResult) -> Bool { a.value.equals(b.value) }
-    /// Its name and fields.
+    /// The result's type name and fields.
     public var description: String { "\(value)" }
 
     func encode(into writer: inout ByteWriter) {
@@ -129,7 +130,7 @@ public struct AnyResult: Sendable, Equatable, CustomStringConvertible {
         value.encode(into: &writer)
     }
 
-    /// Reads what follows the family.
+    /// Reads the bytes after the family code.
     init(family: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         if let type = ActionTable.results[ActionCode(family)] {
             value = try type.init(reading: &reader)
@@ -144,7 +145,7 @@ extension ActionResult {
     fileprivate func equals(_ other: any ActionResult) -> Bool { self == other as? Self }
 }
 
-/// All actions by their codes.
+/// The registry of action and result types by code.
 enum ActionTable {
     private static let families: [[any Action.Type]] = [
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
@@ -172,10 +173,10 @@ extension Keyspace {
 }
 
 extension Outcome {
-    /// What came of an action.
+    /// Wraps an action's result.
     package static func done(_ result: any ActionResult) -> Outcome { .coordinated(result.outcome) }
 
-    /// What came of an action, if it was of this kind.
+    /// Returns the action's result if it has this type.
     package func given<Result: ActionResult>(_: Result.Type = Result.self) -> Result? {
         guard case .coordinated(let outcome) = self else { return nil }
         return outcome.result as? Result
@@ -198,7 +199,7 @@ extension CoordinationOutcome {
 }
 
 extension Operation {
-    /// An action as an operation of a command.
+    /// Wraps an action in an operation.
     package static func act(_ action: any Action) -> Operation { .coordinate(.act(AnyAction(action))) }
 
     /// The action that this operation is, or nil. Does not look behind fences.

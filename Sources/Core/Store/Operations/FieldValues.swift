@@ -1,4 +1,4 @@
-// The forms of the values that fields are made of.
+// The encodings of the basic field types.
 
 package import Primitives
 
@@ -30,7 +30,7 @@ extension UInt64: FieldValue {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self = try reader.varint() }
 }
 
-/// Counts: they are never negative.
+/// `Int` fields are counts and must not be negative.
 extension Int: FieldValue {
     package func encode(into writer: inout ByteWriter) { writer.varint(UInt64(self)) }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self = try reader.count() }
@@ -153,7 +153,7 @@ extension RequestID: Coded {
     }
 }
 
-/// A value that people see as text, and that is one or two numbers to the store.
+/// A value that is text in the API and one or two numbers in the store.
 package protocol TextValue: FieldValue, CustomStringConvertible {
     init?(_ text: String)
 }
@@ -167,7 +167,8 @@ extension TextValue {
     }
 }
 
-/// One of several words. The numbers are those of the binary form, and never given to another word.
+/// An enum that is a string in the API. The raw values are part of the binary encoding and must never be
+/// reused.
 package protocol WordValue: FieldValue, CaseIterable, RawRepresentable where RawValue == UInt8 {
     var word: String { get }
 }
@@ -188,35 +189,35 @@ extension WordValue {
     }
 }
 
-// MARK: - One of several forms
+// MARK: - Enum encoding
 
 extension ByteWriter {
-    /// The number of a form, and what it holds.
+    /// Writes an enum case's tag followed by its associated values.
     mutating func form<each Value: Coded>(_ number: UInt8, _ values: repeat each Value) {
         byte(number)
         repeat (each values).encode(into: &self)
     }
 
-    /// Values one after the other.
+    /// Writes values in sequence.
     mutating func values<each Value: Coded>(_ values: repeat each Value) {
         repeat (each values).encode(into: &self)
     }
 }
 
 extension ByteReader {
-    /// The next value of the kind that is wanted.
+    /// Reads the next value of the inferred type.
     mutating func next<Value: Coded>() throws(ByteReaderError) -> Value { try Value(reading: &self) }
 }
 
 extension ByteReader {
-    /// The name of a thing.
+    /// Reads and validates a resource name.
     mutating func name() throws(ByteReaderError) -> String {
         let name = try string()
         guard Limits.isName(name) else { throw .malformed }
         return name
     }
 
-    /// A length of time that queues and barriers take.
+    /// Reads a duration within the limits for queues and barriers.
     mutating func milliseconds(from least: Int64) throws(ByteReaderError) -> Int64 {
         let milliseconds = try signed()
         guard least...Limits.queueMilliseconds ~= milliseconds else { throw .malformed }

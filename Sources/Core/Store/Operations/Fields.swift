@@ -1,28 +1,29 @@
-// What a value is made of, said once. Its bytes in the log and in rows, its JSON and the parameters of
-// requests follow from one list of fields.
+// A type declares its fields once. Its binary encoding in the log and in rows, its JSON and its request
+// parameters are all derived from that declaration.
 
 package import Primitives
 
-/// A value that is a list of fields, one after the other. Its bytes are theirs.
+/// A value that is encoded as the sequence of its fields.
 package protocol Fielded: Coded {
-    /// With every field at what it is unless it is said.
+    /// Creates a value with every field at its default.
     init()
-    /// Tells the fields, always in the same order, to whoever writes, reads or describes them.
+    /// Passes the fields, always in the same order, to a visitor that encodes, decodes or describes them.
     mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure)
 }
 
-/// Whoever is told the fields of a value: a writer looks at them, a reader fills them in.
+/// A visitor of a value's fields. An encoder reads them and a decoder sets them.
 package protocol Fields {
     associatedtype Failure: Error
-    /// A field that people see. Whoever reads holds it to the rule, unless it is not said.
+    /// Visits a field that is exposed in the API. A decoder validates it against the rule, unless it is
+    /// omitted.
     mutating func callAsFunction<Value: FieldValue>(
         _ name: String, _ value: inout Value, _ rule: Rule, _ about: String
     ) throws(Failure)
-    /// Values of one kind, in their order.
+    /// Visits a list of values of one type.
     mutating func list<Element: Fielded>(_ name: String, _ elements: inout [Element]) throws(Failure)
-    /// A field that only the store knows.
+    /// Visits a field that is only in the binary encoding.
     mutating func hidden<Value: Coded>(_ value: inout Value) throws(Failure)
-    /// What has to hold of several fields together.
+    /// Validates a condition on several fields.
     mutating func check(_ holds: Bool, _ name: String, _ reason: String) throws(Failure)
 }
 
@@ -34,23 +35,23 @@ extension Fields {
     }
 }
 
-/// What may stand in a field.
+/// The validation rule of a field.
 package struct Rule: Sendable, Equatable {
     package enum Kind: Sendable, Equatable {
         case any
         case number(ClosedRange<Int64>)
-        /// Milliseconds; a parameter says them as `30s`.
+        /// A duration in milliseconds. Parameters use a format such as `30s`.
         case span(ClosedRange<Int64>)
-        /// So many bytes.
+        /// A string or bytes with a length in this range.
         case bytes(ClosedRange<Int>)
-        /// The name of a thing.
+        /// A resource name.
         case name
-        /// The id of a lease.
+        /// A lease id.
         case lease
     }
 
     package let kind: Kind
-    /// Whether a request has to say it.
+    /// Whether a request must supply the field.
     package private(set) var isNeeded = false
 
     package static let any = Rule(kind: .any), name = Rule(kind: .name), lease = Rule(kind: .lease)
@@ -58,10 +59,10 @@ package struct Rule: Sendable, Equatable {
     package static func span(_ range: ClosedRange<Int64>) -> Rule { Rule(kind: .span(range)) }
     package static func bytes(_ range: ClosedRange<Int>) -> Rule { Rule(kind: .bytes(range)) }
 
-    /// The time to live of a lease, in milliseconds: users get at least a second and at most a day.
+    /// The time to live of a lease in milliseconds. Requests may specify one second to one day.
     package static let lifetime = Rule.span(1...Limits.queueMilliseconds).asked(from: 1_000, to: 86_400_000)
 
-    /// What requests may say, if that is less than what the store takes.
+    /// The range that requests may specify, if it is narrower than the range that the store accepts.
     package private(set) var asked: ClosedRange<Int64>?
 
     package func asked(from least: Int64, to most: Int64 = Limits.queueMilliseconds) -> Rule {
@@ -89,19 +90,19 @@ package struct Rule: Sendable, Equatable {
     }
 }
 
-/// A value with a binary form.
+/// A value with a binary encoding.
 package protocol Coded: Sendable {
     func encode(into writer: inout ByteWriter)
     init(reading reader: inout ByteReader) throws(ByteReaderError)
 }
 
-/// A value that can stand in a field which people see.
+/// A type that can be used for a field that is exposed in the API.
 package protocol FieldValue: Coded, Equatable {
     static var shape: Shape { get }
-    /// All that it can be, if these are but a few words.
+    /// All possible values of a string enum. Empty for other types.
     static var words: [String] { get }
     var shown: Shown { get }
-    /// Nil if it does not stand for such a value.
+    /// Converts an API value. Returns nil if it is not valid for this type.
     init?(_ shown: Shown)
 }
 
@@ -109,10 +110,10 @@ extension FieldValue {
     package static var words: [String] { [] }
 }
 
-/// As what a field stands in JSON.
+/// The type of a field in JSON.
 package enum Shape: Sendable { case flag, number, text, bytes, time }
 
-/// What people see of a field.
+/// The value of a field as it appears in the API.
 package enum Shown: Sendable, Equatable {
     case nothing
     case flag(Bool)
@@ -123,14 +124,14 @@ package enum Shown: Sendable, Equatable {
 }
 
 extension Fielded {
-    /// With some of the fields said.
+    /// Creates a default value and lets the closure set some fields.
     package init(_ say: (inout Self) -> Void) {
         self.init()
         say(&self)
     }
 }
 
-// MARK: - Bytes
+// MARK: - Binary encoding
 
 extension Fielded {
     package func encode(into writer: inout ByteWriter) {

@@ -6,12 +6,12 @@ package import Primitives
 /// leader derives this budget from the smallest limit among the members and commits it. Until then only the
 /// fixed bounds in ``Limits`` apply. Sizes are bytes and include the overhead of rows.
 package struct CacheBudget: Fielded, Equatable {
-    /// The limit that the budget was derived from; zero if no budget was committed.
+    /// The memory limit that the budget was derived from, or zero if no budget has been committed.
     package var memoryLimit = 0
     /// Whether a member is out of memory: the caches don't grow, and schedules add no tasks.
     package var isMemoryFull = false
     package var idempotencyRecords = Int.max, finishedTasks = Int.max, finishedJobs = Int.max
-    /// For the hashes that remain of evicted idempotency records.
+    /// The budget for the hashes of evicted idempotency records.
     package var evictedKeys = 0
 
     package init() {}
@@ -27,8 +27,8 @@ package struct CacheBudget: Fielded, Equatable {
 
     package var isSet: Bool { memoryLimit > 0 }
 
-    /// The budget while memory is full. A cache keeps what it holds, and grows to a quarter of its usual size
-    /// at most, so that work can be finished within the memory that a node keeps free.
+    /// Returns the budget to use while memory is full. A cache keeps its contents and can grow to at most a
+    /// quarter of its usual size, so that work can finish within the node's memory reserve.
     package func frozen(at usage: MemoryUsage) -> CacheBudget {
         func size(_ usual: Int, _ category: MemoryCategory) -> Int {
             min(usual, max(usage[category], usual / 4))
@@ -55,10 +55,10 @@ extension CacheBudget: ActionResult {
     package static let code = ActionCode(115)
 }
 
-/// Sets the budget and begins to evict what exceeds it.
+/// Sets the budget and starts evicting records that exceed it.
 ///
-/// Finished tasks and jobs go on by timers. For idempotency records the leader repeats the action while
-/// ``Coordination/hasExcessOutcomes``.
+/// Timers continue the eviction of finished tasks and jobs. For idempotency records, the leader repeats the
+/// action while ``Coordination/hasExcessOutcomes`` is true.
 package struct SetCacheBudget: Action {
     package static let code = ActionCode(115, 1), leastLevel = FormatLevel.cacheBudget
     package var budget = CacheBudget()
@@ -69,7 +69,7 @@ package struct SetCacheBudget: Action {
         try f.check(budget.isSet, "memory_limit", "must be positive")
     }
 
-    /// No route leads here: only the leader proposes it.
+    /// No HTTP route creates this action. Only the leader proposes it.
     package func needs(in _: Keyspace, by _: Judge) -> [Need]? { nil }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> CacheBudget {

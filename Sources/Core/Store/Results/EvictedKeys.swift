@@ -1,7 +1,7 @@
 import Primitives
 
-/// What remains of idempotency records and cancellations that were evicted before their day was over: a hash
-/// of each row's key. A retry is then refused, where it would otherwise be applied a second time.
+/// The key hashes of idempotency records and cancellations that were evicted before their one-day retention
+/// ended. They let the store reject a retry that would otherwise be applied twice.
 ///
 /// The hashes are spread over a fixed number of rows, each a queue of entries with the oldest first. An entry
 /// is the hash and the record's number, which gives its age; both are big-endian.
@@ -57,7 +57,7 @@ extension Coordination {
         set(bucket, bytes: Array(entries.suffix(bucketBytes)))
     }
 
-    /// Cuts the buckets down to a smaller budget.
+    /// Truncates the buckets to fit a smaller budget.
     mutating func shrinkEvictedKeys() {
         for bucket in keys(RowKey(.evictedKeys)) {
             guard let entries = bytes(bucket), entries.count > bucketBytes else { continue }

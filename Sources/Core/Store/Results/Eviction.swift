@@ -1,11 +1,12 @@
 import Primitives
 
-// Idempotency records leave in two ways: they expire after a day, or are evicted earlier to stay within the
-// budget. An evicted record leaves its hash behind (see `EvictedKeys`).
+// Idempotency records either expire after a day or are evicted earlier to stay within the budget. An evicted
+// record leaves its hash behind (see `EvictedKeys`).
 
 extension Coordination {
-    /// A record with more bytes is large. Large records are evicted first while they use more than half of
-    /// the budget, so that a few claims with big payloads don't displace thousands of small records.
+    /// The size above which a record counts as large. Large records are evicted first while they use more
+    /// than half of the budget, so that a few claims with big payloads don't displace thousands of small
+    /// records.
     static let largeOutcomeBytes = 4_096
 
     /// Whether idempotency records exceed the budget. The newest one always stays.
@@ -34,7 +35,7 @@ extension Coordination {
         }
     }
 
-    /// Lists the record with this number among the large ones, if it is one.
+    /// Adds the record with this number to the index of large records if it is large.
     mutating func recordSize(_ size: Int, ofOutcome number: UInt64) {
         guard size > Self.largeOutcomeBytes else { return }
         set(RowKey(.largeOutcome, number), size)

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What a node uses memory for. The raw values appear in metrics and findings.
+/// A category of a node's memory usage. The raw values appear in metrics and diagnostics.
 package enum MemoryCategory: String, CaseIterable, Sendable {
     case keys, history, tasks, jobs, queues
     case finishedTasks = "finished_tasks"
@@ -11,7 +11,7 @@ package enum MemoryCategory: String, CaseIterable, Sendable {
     case requestOutcomes = "request_outcomes"
     /// Leases, locks, barriers, groups, timers, users and all other rows.
     case coordination
-    // The rest is not replicated.
+    // The remaining categories are not replicated.
     case entryCache = "entry_cache"
     case pendingWrites = "pending_writes"
     case inboxes, responses
@@ -39,7 +39,7 @@ struct RowFootprint: Sendable, Equatable {
         case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, other
     }
 
-    /// What a row costs besides its key and value: record header, allocator, slot in the map. Eviction
+    /// The overhead of a row besides its key and value: record header, allocator and map slot. Eviction
     /// depends on this number, so changing it needs a new format level.
     static let rowOverhead = 96
 
@@ -71,10 +71,10 @@ struct RowFootprint: Sendable, Equatable {
 }
 
 extension Keyspace {
-    /// About the bytes of keys, history and coordination rows, without their overhead in memory.
+    /// The approximate size of keys, history and coordination rows, without their overhead in memory.
     package var stateBytes: Int { logicalBytes + historyBytes + coordination.byteCount }
 
-    /// About the size of a checkpoint.
+    /// The approximate size of a checkpoint.
     package var checkpointBytes: Int { stateBytes + 24 * count }
 
     /// The memory that the replicated state uses. Takes constant time.

@@ -1,13 +1,13 @@
 public import Primitives
 
-// Idempotency keys (draft-ietf-httpapi-idempotency-key-header-07): a request that carries one is carried out
-// once. What came of it is a row of the state, and whoever sends it again gets that, from any node.
+// Idempotency keys (draft-ietf-httpapi-idempotency-key-header-07). A request with a key is applied at most
+// once. Its outcome is stored as a row, and a retry on any node returns that outcome.
 
 /// A request's idempotency key.
 public struct OnceKey: Sendable, Equatable {
-    /// What the client chose: 1 to 128 visible ASCII characters.
+    /// The key that the client chose: 1 to 128 visible ASCII characters.
     public var key: String
-    /// A hash of the request, by which another request under the same key is recognised.
+    /// A hash of the request, which detects reuse of the key for a different request.
     public var fingerprint: UInt64
 
     package init(key: String, fingerprint: UInt64) {
@@ -15,20 +15,21 @@ public struct OnceKey: Sendable, Equatable {
         self.fingerprint = fingerprint
     }
 
-    /// The key of one of the commands that make up a request: that of the first is the request's own.
+    /// Returns the key for one of the commands that a request is split into. The first uses the request's own
+    /// key.
     public func part(_ number: Int) -> OnceKey {
         number == 0 ? self : OnceKey(key: "\(key)\u{1f}\(number)", fingerprint: fingerprint)
     }
 
-    /// No key that a client chooses is longer.
+    /// The maximum length of a client's key in bytes.
     public static let mostBytes = 128
 
-    /// Whether a text can be a key.
+    /// Returns whether a client's key is valid.
     public static func isValid(_ key: some Collection<UInt8>) -> Bool {
         (1...mostBytes).contains(key.count) && key.allSatisfy { $0 > 32 && $0 < 127 }
     }
 
-    /// Whether a text in a command can be a key, or one of the parts of a request.
+    /// Returns whether a key in a command is valid, allowing the suffix that `part` adds.
     static func isValidInCommand(_ key: some Collection<UInt8>) -> Bool {
         let own = key.firstIndex(of: 0x1f) ?? key.endIndex
         let part = key[own...].dropFirst()
@@ -36,15 +37,15 @@ public struct OnceKey: Sendable, Equatable {
     }
 }
 
-/// What is remembered of a request with an idempotency key.
+/// The stored record of a request with an idempotency key.
 struct OnceRow: Coded {
     var fingerprint: UInt64
-    /// The request that was carried out.
+    /// The request that was applied.
     var request: RequestID
     var index: LogIndex
     var term: Term
     var revision: Revision
-    /// What came of it; nil if it was cancelled before it came.
+    /// The outcome, or nil if the request was cancelled before it was applied.
     var outcome: Outcome?
 
     init(_ once: OnceKey, _ request: RequestID, in keyspace: Keyspace, _ outcome: Outcome?) {
@@ -83,28 +84,28 @@ struct OnceRow: Coded {
     }
 }
 
-/// By what a request is asked for.
+/// Identifies a request in a status query or cancellation.
 public enum RequestName: Sendable, Equatable {
-    /// The id that the server gave to it.
+    /// The id that the server assigned.
     case id(RequestID)
-    /// The idempotency key that the client gave to it, with the principal who did so.
+    /// The client's idempotency key, and the principal that it belongs to.
     case key(String, principal: String)
 }
 
-/// What is known of a request.
+/// The known status of a request.
 public enum RequestState: Sendable, Equatable {
-    /// It was carried out, or refused, by the state machine.
+    /// The state machine applied or rejected the request.
     case known(RequestRecord)
-    /// It was cancelled before it came, and will never be carried out.
+    /// The request was cancelled and will never be applied.
     case never
-    /// It is so old that it may have been forgotten.
+    /// The request is so old that its record may have been removed.
     case expired
-    /// It is in no entry that was applied.
+    /// The request is not in any applied entry.
     case unknown
 }
 
 extension Keyspace {
-    /// What is known of a request.
+    /// Returns the known status of a request.
     public func state(of request: RequestName) -> RequestState {
         switch request {
         case .id(let id):
@@ -114,7 +115,7 @@ extension Keyspace {
             if coordination.isCancelled(id) { return .never }
             return id.time <= requests.forgottenUpTo ? .expired : .unknown
         case .key(let key, let principal):
-            // Whoever reads means his own.
+            // An authenticated reader always looks up its own keys.
             let row = RowKey(once: key, viewer?.judge.who.user ?? principal)
             guard let known = coordination.value(row, as: OnceRow.self) else {
                 return coordination.wasEvicted(row) ? .expired : .unknown
@@ -123,8 +124,8 @@ extension Keyspace {
         }
     }
 
-    /// What a command comes to without being carried out, because it was cancelled or carried out before; nil
-    /// if it is to be carried out.
+    /// Returns the outcome of a command that must not be applied, for example because it was cancelled or
+    /// already applied. Returns nil if it should be applied.
     mutating func knownOutcome(of request: RequestID, _ once: OnceKey?, principal: String) -> Outcome? {
         coordination.evictOutcomes(steps: 4)
         if coordination.outcomes.hasCancelled, coordination.isCancelled(request) {
@@ -144,7 +145,7 @@ extension Keyspace {
         return hasRoom ? nil : .refused(.coordination(.full))
     }
 
-    /// Remembers what came of a request with an idempotency key.
+    /// Stores the outcome of a request with an idempotency key.
     mutating func rememberOutcome(
         _ outcome: Outcome, of request: RequestID, _ once: OnceKey, principal: String
     ) {
@@ -160,7 +161,7 @@ extension Keyspace {
         coordination.evictOutcomes(steps: Limits.sweepCount)
     }
 
-    /// Makes the outcome of a request certain: one that was not carried out by now never will be.
+    /// Settles the outcome of a request: if it has not been applied yet, it never will be.
     mutating func cancel(_ request: RequestName) -> Outcome {
         let state = state(of: request)
         guard state == .unknown else { return .coordinated(.request(state)) }
@@ -194,10 +195,10 @@ extension RowKey {
     }
 }
 
-// MARK: - Requests that wait
+// MARK: - Waiting requests
 
 extension Coordination {
-    /// What is remembered of requests that waited, and have come to their end, is how they ended.
+    /// Updates the idempotency records of waiting requests that have completed.
     mutating func settleOutcomes() {
         for case .settled(let request, let outcome) in news {
             let waiting = RowKey(waiting: request)
@@ -216,7 +217,7 @@ extension Coordination {
         return has(row) || wasEvicted(row)
     }
 
-    /// Returns by how many bytes the rows grew.
+    /// Returns the number of bytes by which the rows grew.
     @discardableResult fileprivate mutating func setOutcome(_ row: RowKey, _ value: OnceRow?) -> Int {
         let before = byteCount
         if let value { set(row, value) } else { set(row) }
@@ -237,17 +238,17 @@ extension Coordination {
     }
 }
 
-// MARK: - For how long
+// MARK: - Retention
 
-/// The hours for which outcomes are remembered: the last number that was given in each of them.
+/// Tracks the expiry of outcomes by recording the last sequence number of each hour.
 struct OutcomeHours: Coded {
-    /// For so many whole hours.
+    /// The retention period in hours.
     static let count = 24
     static let key = RowKey(.outcomeHours)
 
     var timer: UInt64
     var ends: [UInt64] = []
-    /// What was given this number or a lower one is to be forgotten.
+    /// Records with this number or a lower one have expired.
     var forgetUpTo: UInt64 = 0
 
     init(timer: UInt64) { self.timer = timer }
@@ -266,7 +267,7 @@ struct OutcomeHours: Coded {
 extension Coordination {
     private static let hour: Int64 = 3_600_000
 
-    /// Remembers since when a row is there that is kept for a day. Returns the number that gives its age.
+    /// Adds a row to the age index, so that it expires after a day. Returns its number in that index.
     @discardableResult mutating func remember(_ row: RowKey) -> UInt64 {
         let number = nextNumber()
         set(RowKey(.outcomeAge, number), bytes: row.bytes)
@@ -277,7 +278,7 @@ extension Coordination {
         return number
     }
 
-    /// An hour is over.
+    /// Handles the hourly timer.
     mutating func endOutcomeHour() {
         guard var hours = value(OutcomeHours.key, as: OutcomeHours.self) else { return }
         hours.ends.append(lastNumber)
@@ -285,7 +286,7 @@ extension Coordination {
         outcomes.forgetUpTo = hours.forgetUpTo
         if outcomes.count == 0 {
             remove(OutcomeHours.key)
-            // The newest record is never evicted, so those that were are older and have expired too.
+            // The newest record is never evicted, so all evicted records are older and have expired too.
             removeEvictedKeys()
             outcomes = OutcomeSummary()
             return
@@ -294,7 +295,7 @@ extension Coordination {
         set(OutcomeHours.key, hours)
     }
 
-    /// Finds again what is known besides the rows.
+    /// Recomputes the values that are derived from the rows.
     mutating func recount() {
         if isPlanted(.restoreForgetsWaiters) { keys(RowKey(.seatWaiter)).forEach { remove($0) } }
         taskCounts = value(RowKey(.taskCounts)) ?? TaskCounts()
@@ -324,21 +325,21 @@ extension Coordination {
         footprint = counted
     }
 
-    /// What the rows of outcomes come to, so that a command without an idempotency key need not look.
+    /// Totals of the outcome rows, so that a command without an idempotency key needs no lookup.
     struct OutcomeSummary: Sendable {
-        /// How many rows are to be forgotten one day.
+        /// The number of rows in the age index.
         var count = 0
-        /// How many bytes they have, keys and values.
+        /// The total size of their keys and values in bytes.
         var bytes = 0
-        /// How many of them are about requests that still wait in the state.
+        /// The number of records of requests that are still waiting.
         var waiting = 0
-        /// How many of them are listed as large, and their bytes.
+        /// The number and total size of large records.
         var largeCount = 0, largeBytes = 0
-        /// The lowest number of any.
+        /// The number of the oldest record.
         var oldest: UInt64 = 0
-        /// Those with this number or a lower one are to be forgotten now.
+        /// Records with this number or a lower one have expired.
         var forgetUpTo: UInt64 = 0
-        /// Whether there may be requests that were cancelled before they came.
+        /// Whether any request ids may have been cancelled.
         var hasCancelled = false
     }
 }

@@ -1,8 +1,8 @@
 package import Primitives
 
-// The binary form of outcomes, a part of what is remembered of requests with idempotency keys:
+// The binary encoding of outcomes, as stored in idempotency records:
 //
-//   kind (1 put, 2 deleted, 3 incremented, 4 batch, 5 compacted, 6 transaction, 7 coordinated, 8 refused),
+//   kind (1 put, 2 deleted, 3 incremented, 4 batch, 5 compacted, 6 transaction, 7 coordinated, 8 rejected),
 //   then its fields
 
 extension Outcome: Coded {
@@ -62,13 +62,13 @@ extension Outcome: Coded {
 }
 
 extension ByteWriter {
-    /// Whether there is a value, and the value.
+    /// Writes a presence flag, followed by the value if there is one.
     mutating func optional<Value>(_ value: Value?, _ encode: (Value, inout ByteWriter) -> Void) {
         bool(value != nil)
         if let value { encode(value, &self) }
     }
 
-    /// Values behind their number.
+    /// Writes a count followed by the values.
     mutating func list<Value>(_ values: [Value], _ encode: (Value, inout ByteWriter) -> Void) {
         varint(UInt64(values.count))
         for value in values { encode(value, &self) }

@@ -1,68 +1,69 @@
 public import Primitives
 
-// What became of requests. For each of the last writes the state remembers where in the log it stood and how
-// it ended, so that a client which lost the answer can ask for it on any node.
+// The state records the log position and status of each recent write, so that a client that lost the response
+// can query it on any node.
 
-/// How a command ended. The numbers are part of the checkpoint format and are never given another meaning.
+/// The category of a command's outcome. The raw values are part of the checkpoint format and must never be
+/// reused.
 public enum Verdict: UInt8, Sendable {
-    /// It was carried out.
+    /// The command was applied.
     case applied = 1
-    /// It was carried out and made something new.
+    /// The command was applied and created a resource.
     case created = 2
-    /// It waits in the state for something to happen.
+    /// The request is waiting.
     case waiting = 3
     /// A condition did not hold.
     case conditionFailed = 4
-    /// What it was about does not exist.
+    /// The resource does not exist.
     case notFound = 5
-    /// The value it would have needed, or made, is none.
+    /// An input or the resulting value was invalid.
     case invalid = 6
-    /// It came too late: the history was compacted.
+    /// The requested revision was already compacted.
     case compacted = 7
-    /// It named a revision that was not reached.
+    /// The requested revision is in the future.
     case future = 8
-    /// Something else stood in the way.
+    /// The command conflicted with the current state.
     case conflict = 9
-    /// There was no room.
+    /// A capacity limit was reached.
     case full = 10
-    /// It had been cancelled before it came.
+    /// The request was cancelled before it was applied.
     case cancelled = 11
-    /// Its bytes were no command.
+    /// The command could not be decoded.
     case malformed = 12
-    /// Its idempotency key had been used for another request.
+    /// The idempotency key was already used for a different request.
     case keyReused = 13
-    /// The queue that it was about had no room.
+    /// The queue was full.
     case queueFull = 14
 }
 
-/// Where a request's command stood in the log, and how it ended.
+/// The log position and status of a request.
 public struct RequestRecord: Sendable, Equatable {
-    /// The request.
+    /// The request's id.
     public let id: RequestID
-    /// The entry's place in the log.
+    /// The index of the log entry.
     public let index: LogIndex
     /// The entry's term.
     public let term: Term
-    /// The store's revision after it.
+    /// The store's revision after the entry.
     public let revision: Revision
-    /// How it ended.
+    /// The category of the outcome.
     public let verdict: Verdict
 }
 
-/// The last requests in the order of the log.
+/// The most recent requests, in log order.
 struct RequestLog: Sendable {
-    /// How many requests are remembered.
+    /// The maximum number of records.
     static let limit = 131_072
     private static let chunkCount = 1_024
 
-    /// Pieces of equal length, so that after a freeze the next command copies one of them and not all.
+    /// Fixed-size chunks, so that after the keyspace is copied, the next command copies only one of them.
     private var chunks: [[RequestRecord]] = []
-    /// How many records of the first piece are gone.
+    /// The number of records removed from the first chunk.
     private var gone = 0
     private(set) var count = 0
-    /// A checksum of everything that was ever remembered.
+    /// A checksum of all records that were ever appended.
     private(set) var checksum = WordHash()
-    /// The log's time when the last record was forgotten: requests older than that may be forgotten.
+    /// The latest request time of any removed record. Requests up to this time may be missing.
     private(set) var forgottenUpTo = WallTime(milliseconds: 0)
 
     mutating func append(_ record: RequestRecord) {
@@ -87,7 +88,7 @@ struct RequestLog: Sendable {
         }
     }
 
-    /// What became of a request; nil if it is not among the last ones. The newest are looked at first.
+    /// Returns a request's record, or nil if it is not in the log. Searches from the newest.
     func find(_ id: RequestID) -> RequestRecord? {
         for (place, chunk) in chunks.enumerated().reversed() {
             let first = place == 0 ? gone : 0
@@ -104,20 +105,20 @@ struct RequestLog: Sendable {
 }
 
 extension RequestID {
-    /// When the request came in, by the clock of the node that took it.
+    /// The time at which the request arrived, by the receiving node's clock.
     public var time: WallTime { WallTime(milliseconds: Int64(high >> 16)) }
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension RequestLog {
-    /// Writes what came before the records that follow.
+    /// Writes the checksum and the time up to which records were removed.
     func encodeHead(into writer: inout ByteWriter) {
         writer.fixed(checksum.value)
         writer.signed(forgottenUpTo.milliseconds)
     }
 
-    /// Writes records, each with the differences to the one before it.
+    /// Writes a range of records, delta-encoded.
     func encode(_ range: Range<Int>, into writer: inout ByteWriter) {
         var place = 0
         var last: RequestRecord?
@@ -162,10 +163,10 @@ extension RequestLog {
     }
 }
 
-// MARK: - Verdicts
+// MARK: - Outcome statuses
 
 extension Outcome {
-    /// How the command ended, in a word.
+    /// The category of the outcome.
     var verdict: Verdict {
         switch self {
         case .put(let put): put.created ? .created : .applied

@@ -1,21 +1,21 @@
-// The order of a `SortedMap`: that of bytes. Compared eight at a time, since the standard library's
-// lexicographic comparison goes byte by byte.
+// The lexicographic byte order of a `SortedMap`. It compares eight bytes at a time, because the standard
+// library compares them one by one.
 
-/// Where an element stands in the order of a map.
+/// A borrowed key in a sorted map.
 ///
-/// It points into the element, or into whatever bytes are looked for, and must not outlive them.
+/// It points into an element, or into the bytes being searched for, and must not outlive them.
 @unsafe struct Place {
     var text: UnsafeRawBufferPointer
 
     init(_ text: UnsafeRawBufferPointer) { unsafe self.text = unsafe text }
 
-    /// Less than zero if `a` comes first, zero if the places are the same. The texts are known to be equal
-    /// in the first `start` bytes, and neither is shorter.
+    /// Returns a negative number if `a` sorts first, and zero if the keys are equal. The first `start` bytes
+    /// of both must exist and be equal.
     static func compare(_ a: Place, _ b: Place, from start: Int = 0) -> Int {
         unsafe compare(a.text, b.text, from: start)
     }
 
-    /// Less than zero if `a` comes before `b` in the order of bytes.
+    /// Returns a negative number if `a` sorts before `b`.
     static func compare(
         _ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer, from start: Int = 0
     ) -> Int {
@@ -24,15 +24,15 @@
         return a.count == b.count ? 0 : a.count < b.count ? -1 : 1
     }
 
-    /// How many bytes `a` and `b` begin with in common, but at most `limit`. The first `start` are known to
-    /// be so.
+    /// Returns the length of the common prefix of `a` and `b`, up to `limit`. The first `start` bytes are
+    /// known to be equal.
     @inline(__always) static func commonCount(
         _ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer, from start: Int = 0, limit: Int = .max
     ) -> Int {
         let shared = min(a.count, b.count, limit)
         var place = start
         while place < shared {
-            // Eight bytes at a time; the last ones together with some that were looked at before.
+            // Compare eight bytes at a time. The last load may overlap the previous one.
             guard shared >= 8 else { break }
             let from = min(place, shared - 8)
             let x = unsafe a.loadUnaligned(fromByteOffset: from, as: UInt64.self)
@@ -44,8 +44,7 @@
         return place
     }
 
-    /// Eight bytes of `text` after the first `skipped`, as a number that sorts as they do; zeros where the
-    /// text has ended.
+    /// Returns the eight bytes after the first `skipped` as a big-endian integer, padded with zeros.
     static func prefix(of text: UnsafeRawBufferPointer, skipping skipped: Int) -> UInt64 {
         let left = text.count - skipped
         if left >= 8 { return unsafe text.loadUnaligned(fromByteOffset: skipped, as: UInt64.self).bigEndian }
@@ -59,16 +58,16 @@
     }
 }
 
-/// The order in which a map keeps its elements, and the elements' type.
+/// Defines a map's element type and how to get an element's key.
 protocol SortOrder {
     associatedtype Element: AnyObject
-    /// Where the element stands; the pointer is good as long as the element is.
+    /// Returns the element's key, which is valid as long as the element is alive.
     static func place(of element: Element) -> Place
 }
 
-/// What divides two children of a node: no more text than it takes, so that it pins no element.
+/// The key between two children of a node. It is a minimal copy, so that it keeps no element alive.
 final class Separator: ManagedBuffer<Int, UInt8> {
-    /// The shortest text above `left` and not above `right`.
+    /// Returns the shortest key that is above `left` and not above `right`.
     static func between(_ left: Place, _ right: Place) -> Separator {
         let shared = unsafe Place.commonCount(left.text, right.text, limit: .max)
         let text = unsafe UnsafeRawBufferPointer(rebasing: right.text[...shared])

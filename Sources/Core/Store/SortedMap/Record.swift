@@ -1,18 +1,18 @@
 public import Primitives
 
-// A million records are most of the memory of a node: one allocation each, 32 bytes of numbers, then the
-// key, then the value.
+// Records make up most of a node's memory, so each is a single allocation: a 32-byte header, the key, then
+// the value.
 
-/// One version of a key, or the mark that a deletion leaves in history. Never changed once made.
+/// An immutable version of a key, or the tombstone of a deletion.
 ///
-/// No `ManagedBuffer` can be declared sendable, so whoever holds a record says `nonisolated(unsafe)`. That is
-/// true because nothing writes to a record after it was made.
+/// A `ManagedBuffer` cannot be `Sendable`, so properties that hold a record use `nonisolated(unsafe)`. That
+/// is safe because a record is never written after it is created.
 final class Record: ManagedBuffer<Record.Header, UInt8> {
     struct Header {
         let createRevision, modRevision: UInt64
-        /// Zero marks a deletion.
+        /// Zero for a tombstone.
         let version: UInt64
-        /// The length of the value in the lower 25 bits, that of the lease's id in the others.
+        /// The value's length in the lower 25 bits, and the lease id's length in the rest.
         let counts: UInt32
         let keyCount: UInt16
         /// The length of the value's content type.
@@ -22,15 +22,14 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         var leaseCount: Int { Int(counts >> 25) }
     }
 
-    /// How many bytes stand before the key.
+    /// The number of bytes before the key.
     static let headCount = 47
 
-    /// What a record costs besides its bytes: object header, numbers, allocator, slot in a map.
+    /// The overhead of a record besides its data: object header, record header, allocator and map slot.
     static let overhead = 72
 
-    /// Copies key, value, the lease's id and the value's content type into a new record. All must keep to the
-    /// limits of the format.
-    /// Whoever calls owns the reference, and passes it on without counting it once more.
+    /// Copies the key, value, lease id and content type into a new record. All must be within the format's
+    /// limits. The result is retained, and the caller owns that reference.
     static func make(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, createRevision: Revision,
         modRevision: Revision, version: UInt64, lease: UnsafeRawBufferPointer? = nil,
@@ -64,7 +63,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         return unsafe Unmanaged.fromOpaque(Unmanaged.passRetained(buffer).toOpaque())
     }
 
-    /// The mark of a deletion, with the lease whose end has caused it.
+    /// Creates a tombstone. `cause` is the id of the lease whose end deleted the key, if any.
     static func tombstone(
         key: UnsafeRawBufferPointer, modRevision: Revision, cause: UnsafeRawBufferPointer? = nil
     ) -> Unmanaged<Record> {
@@ -73,8 +72,8 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
             modRevision: modRevision, version: 0, lease: cause)
     }
 
-    /// `header`, read without the checks of exclusive access that a property of an object is subject to:
-    /// nobody writes to it.
+    /// `header`, read without the exclusivity checks of a class property. That is safe because it is
+    /// immutable.
     @inline(__always) private var numbers: Header {
         unsafe withUnsafeMutablePointerToHeader { unsafe $0.pointee }
     }
@@ -87,17 +86,17 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
     var leaseCount: Int { numbers.leaseCount }
     var typeCount: Int { Int(numbers.typeCount) }
     var isTombstone: Bool { version == 0 }
-    /// What the record costs in memory, about.
+    /// The approximate memory that the record uses.
     var cost: Int { keyCount + valueCount + leaseCount + typeCount + Record.overhead }
 
-    /// The key's bytes; valid while the record is.
+    /// The key's bytes, valid while the record is alive.
     var key: UnsafeRawBufferPointer {
         unsafe withUnsafeMutablePointers { header, bytes in
             unsafe UnsafeRawBufferPointer(start: bytes, count: Int(header.pointee.keyCount))
         }
     }
 
-    /// The value's bytes; valid while the record is.
+    /// The value's bytes, valid while the record is alive.
     var value: UnsafeRawBufferPointer {
         unsafe withUnsafeMutablePointers { header, bytes in
             unsafe UnsafeRawBufferPointer(
@@ -105,8 +104,8 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         }
     }
 
-    /// The bytes of the id of the lease that the version ends with, or that ended the key; empty if there is
-    /// none. Valid while the record is.
+    /// The id of the key's lease or, for a tombstone, of the lease that deleted the key. Empty if there is
+    /// none. Valid while the record is alive.
     var lease: UnsafeRawBufferPointer {
         unsafe withUnsafeMutablePointers { header, bytes in
             unsafe UnsafeRawBufferPointer(
@@ -115,7 +114,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         }
     }
 
-    /// The value's content type; empty if it is not known. Valid while the record is.
+    /// The value's content type, or empty if it has none. Valid while the record is alive.
     var type: UnsafeRawBufferPointer {
         unsafe withUnsafeMutablePointers { header, bytes in
             let counts = unsafe header.pointee
@@ -125,46 +124,47 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
     }
 }
 
-/// Records stand in the order of their keys; a map holds one of each.
+/// Orders records by key. A map holds one record per key.
 enum ByKey: SortOrder {
     static func place(of record: Record) -> Place { unsafe Place(record.key) }
 }
 
-/// One version of a key that shares the store's bytes: cheap to hold, never changed, good for ever.
+/// An immutable version of a key that shares the store's memory, so it is cheap to copy and stays valid
+/// indefinitely.
 ///
-/// Holding a row keeps its bytes in memory, also after the store has let go of them.
+/// A row keeps its bytes in memory even after the store has released them.
 public struct Row: Sendable {
-    /// Never written to.
+    /// The record is immutable, so sharing it is safe.
     nonisolated(unsafe) let record: Record
 
     init(_ record: Record) { unsafe self.record = record }
 
-    /// The row of a record that somebody else owns at this moment.
+    /// Creates a row from an unretained record, which must currently be alive.
     init(_ record: Unmanaged<Record>) { unsafe self.record = unsafe record.takeUnretainedValue() }
 
-    /// Bytes in the key.
+    /// The key's length in bytes.
     public var keyCount: Int { unsafe record.keyCount }
-    /// Bytes in the value.
+    /// The value's length in bytes.
     public var valueCount: Int { unsafe record.valueCount }
     /// A copy of the key.
     public var key: [UInt8] { unsafe withKey { unsafe [UInt8]($0) } }
     /// A copy of the value.
     public var value: [UInt8] { unsafe withValue { unsafe [UInt8]($0) } }
-    /// The revision that made the key, counted from its last deletion.
+    /// The revision at which the key was last created.
     public var createRevision: Revision { unsafe record.createRevision }
     /// The revision that wrote this version.
     public var modRevision: Revision { unsafe record.modRevision }
-    /// How many times the key was written since it was made; zero for the mark of a deletion.
+    /// The number of writes since the key was created, or zero for a tombstone.
     public var version: UInt64 { unsafe record.version }
 
-    /// The id of the lease that the key ends with; of a deletion, that of the lease whose end has caused it.
+    /// The id of the key's lease or, for a tombstone, of the lease that deleted the key.
     public var lease: String? {
         unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { record in
             record.leaseCount == 0 ? nil : unsafe String(decoding: record.lease, as: UTF8.self)
         }
     }
 
-    /// The value's content type, if it is known.
+    /// The value's content type, if any.
     public var type: String? {
         unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { record in
             record.typeCount == 0 ? nil : unsafe String(decoding: record.type, as: UTF8.self)
@@ -183,12 +183,12 @@ public struct Row: Sendable {
         unsafe withValue { unsafe output.append(contentsOf: $0) }
     }
 
-    /// Lends the key's bytes to `body`, which must not keep the pointer.
+    /// Calls `body` with the key's bytes. The pointer must not escape.
     public func withKey<Result>(_ body: (UnsafeRawBufferPointer) throws -> Result) rethrows -> Result {
-        // Counting references would cost more than all the rest of a walk over rows.
+        // Reference counting would cost more than the rest of a scan.
         try unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { try unsafe body($0.key) }
     }
-    /// Lends the value's bytes to `body`, which must not keep the pointer.
+    /// Calls `body` with the value's bytes. The pointer must not escape.
     public func withValue<Result>(_ body: (UnsafeRawBufferPointer) throws -> Result) rethrows -> Result {
         try unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { try unsafe body($0.value) }
     }

@@ -1,14 +1,14 @@
-// Building a map from elements that come in order, from the leaves up.
+// Bulk-loads a map from sorted elements, bottom-up.
 
 extension SortedMap {
-    /// Collects elements in ascending order and makes a map of them.
+    /// Builds a map from elements in ascending order.
     struct Builder: Sendable {
         private let leafCapacity, innerCapacity: Int
-        /// Leaves are not filled to the brim, so that the first writes afterwards do not divide all of them.
+        /// Leaves are left partly empty, so that the first writes do not split all of them.
         private let filling: Int
-        /// Written to only where they are not shared: see `TreeNode`.
+        /// Nodes are mutated only if they are uniquely referenced: see `TreeNode`.
         nonisolated(unsafe) private var leaves: [TreeNode] = []
-        /// The last one, which is being filled; the same holds for it.
+        /// The leaf that is being filled. It too is mutated only if it is uniquely referenced.
         nonisolated(unsafe) private var leaf: TreeNode
         private var count = 0
 
@@ -19,7 +19,7 @@ extension SortedMap {
             unsafe leaf = TreeNode.make(isLeaf: true, capacity: leafCapacity)
         }
 
-        /// The element that was appended last, nil at the beginning.
+        /// The last element appended, or nil if there is none.
         var last: Element? {
             let view = unsafe NodeView(leaf)
             guard unsafe view.count > 0 else { return nil }
@@ -28,7 +28,7 @@ extension SortedMap {
             }
         }
 
-        /// Appends an element; false if it does not stand after the last one.
+        /// Appends an element. Returns false unless it sorts after the previous one.
         mutating func append(_ element: Element) -> Bool {
             if unsafe NodeView(leaf).count == filling { startLeaf() }
             if unsafe !isKnownUniquelyReferenced(&leaf) { unsafe leaf = unsafe leaf.copy() }
@@ -52,7 +52,7 @@ extension SortedMap {
             unsafe leaf = TreeNode.make(isLeaf: true, capacity: leafCapacity)
         }
 
-        /// The map of all elements; the builder is empty afterwards.
+        /// Returns the map and resets the builder.
         mutating func finish() -> SortedMap {
             unsafe SortedMap.refresh(NodeView(leaf))
             var level = unsafe leaves + (NodeView(leaf).count > 0 || leaves.isEmpty ? [leaf] : [])
@@ -68,7 +68,7 @@ extension SortedMap {
             return map
         }
 
-        /// The nodes above a level, of like sizes, and what divides them.
+        /// Builds the next level of the tree: evenly filled parents and the separators between them.
         private func raise(_ level: [TreeNode], _ separators: [Separator]) -> ([TreeNode], [Separator]) {
             let parents = (level.count + innerCapacity - 1) / innerCapacity
             var nodes: [TreeNode] = []

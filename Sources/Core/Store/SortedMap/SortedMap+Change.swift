@@ -1,35 +1,35 @@
-// Putting elements in and taking them out. Both change the path from the root to one leaf, whose nodes are
-// copied first where another copy of the map shares them.
+// Insertion and removal. Both modify the path from the root to one leaf, first copying any node that is
+// shared with another copy of the map.
 
 extension SortedMap {
-    /// A node that had to be divided: what stands right of it now.
+    /// The result of splitting a node: its new right sibling and their separator.
     struct Split {
         let separator: Separator
         let right: TreeNode
     }
 
-    /// Where an element is, or where it would be, in a leaf that no other map shares. Good until the next
-    /// change of the map.
+    /// The position of an element, or its insertion point, in an unshared leaf. Valid until the map next
+    /// changes.
     @unsafe struct Spot {
         fileprivate let leaf: NodeView
         fileprivate let slot: Int
         fileprivate let isTaken: Bool
     }
 
-    /// The spot of a place.
+    /// Returns the position for a key, copying shared nodes on its path.
     mutating func spot(at target: Place) -> Spot {
         let leaf = unsafe ownLeaf(at: target)
         let (slot, found) = unsafe Self.lowerBound(leaf, target)
         return unsafe Spot(leaf: leaf, slot: slot, isTaken: found)
     }
 
-    /// The element at a spot, if there is one.
+    /// Returns the element at a position, if any.
     func element(at spot: Spot) -> Unmanaged<Element>? {
         unsafe spot.isTaken ? Self.element(spot.leaf.reference(spot.slot)) : nil
     }
 
-    /// Puts in an element, which must stand at the spot's place, and takes over the reference to it. The
-    /// reference to the element that was there goes to whoever calls.
+    /// Stores an element, whose key must match the position, and takes ownership of its reference. The caller
+    /// takes ownership of any element that it replaces.
     mutating func put(_ element: Unmanaged<Element>, at spot: Spot) {
         if unsafe spot.isTaken { return unsafe spot.leaf.setReference(spot.slot, element.toOpaque()) }
         if unsafe spot.leaf.count < spot.leaf.capacity {
@@ -40,7 +40,7 @@ extension SortedMap {
         changeCount(by: 1)
     }
 
-    /// Puts in an element, in place of the one that stands there, which is returned.
+    /// Inserts an element and returns the one that it replaced, if any.
     @discardableResult mutating func insert(_ element: Element) -> Element? {
         let element = unsafe Unmanaged.passRetained(element)
         let spot = unsafe spot(at: Self.place(element.toOpaque()))
@@ -49,8 +49,8 @@ extension SortedMap {
         return unsafe old?.takeRetainedValue()
     }
 
-    /// Puts in elements that stand in the order of their places, and takes over the references to them. None
-    /// of the places may be taken. Those that go into one leaf cost one search.
+    /// Inserts sorted elements and takes ownership of their references. None of the keys may exist yet.
+    /// Elements that go into the same leaf share one search.
     mutating func insertAll(_ elements: [Unmanaged<Element>]) {
         var next = 0
         while unsafe next < elements.count {
@@ -75,7 +75,7 @@ extension SortedMap {
         }
     }
 
-    /// The leaf in whose part of the order `target` lies, on a path that no other map shares.
+    /// Returns the leaf for `target`, copying shared nodes on its path.
     private mutating func ownLeaf(at target: Place) -> NodeView {
         if unsafe !isKnownUniquelyReferenced(&root) { unsafe root = unsafe root.copy() }
         var node = unsafe NodeView(root)
@@ -83,7 +83,7 @@ extension SortedMap {
         return unsafe node
     }
 
-    /// Where the part of that leaf ends; nil if it is the last one.
+    /// Returns the upper bound of the leaf for `target`, or nil if it is the last leaf.
     private func leafEnd(at target: Place) -> Place? {
         var node = unsafe NodeView(root)
         var end: Place?
@@ -95,7 +95,7 @@ extension SortedMap {
         return unsafe end
     }
 
-    /// A child of a node that no other map shares, made such a node itself.
+    /// Returns a child of an unshared node, copying the child first if it is shared.
     private static func ownChild(_ node: NodeView, _ index: Int) -> NodeView {
         let slot = unsafe node.childSlot(index)
         if unsafe !isKnownUniquelyReferenced(&slot.pointee) {
@@ -104,9 +104,9 @@ extension SortedMap {
         return unsafe node.child(index)
     }
 
-    // MARK: Dividing
+    // MARK: Splitting
 
-    /// Puts in an element where the leaf is full. The path to it is the map's own already.
+    /// Inserts an element into a full leaf. The path to it must already be unshared.
     private mutating func insertDividing(_ element: Unmanaged<Element>, at target: Place) {
         guard let split = unsafe Self.insert(element, at: target, into: NodeView(root), isLast: true) else {
             return
@@ -131,7 +131,7 @@ extension SortedMap {
         return split.flatMap { unsafe insert($0, into: node, after: index, isLast: isLast) }
     }
 
-    /// Puts a new element into a leaf, which is divided if it is full.
+    /// Inserts a new element into a leaf, splitting the leaf if it is full.
     private static func insert(
         _ element: Unmanaged<Element>, into leaf: NodeView, at index: Int, isLast: Bool
     ) -> Split? {
@@ -139,7 +139,7 @@ extension SortedMap {
             unsafe insertElement(element, into: leaf, at: index)
             return nil
         }
-        // Ascending insertions fill the last leaf to the brim instead of leaving halves behind.
+        // Ascending insertions leave full leaves behind instead of half-empty ones.
         let middle = unsafe isLast && index == leaf.count ? leaf.count : leaf.count / 2
         let right = unsafe divide(leaf, at: middle)
         let rightView = unsafe NodeView(right)
@@ -160,7 +160,7 @@ extension SortedMap {
         unsafe leaf.setReference(index, element.toOpaque())
     }
 
-    /// Puts the right half of child `index` beside it, and divides the node if it is full.
+    /// Inserts the new right sibling of child `index`, splitting the node if it is full.
     private static func insert(_ split: Split, into node: NodeView, after index: Int, isLast: Bool) -> Split?
     {
         guard unsafe node.count == node.capacity else {
@@ -168,7 +168,7 @@ extension SortedMap {
             return nil
         }
         let middle = unsafe isLast && index == node.count - 1 ? index : node.count / 2
-        // The right half needs none in its slot 0: it goes up.
+        // The right half has no separator in slot 0, so that one moves up.
         let separator = unsafe Unmanaged<Separator>.fromOpaque(node.separator(middle)).takeRetainedValue()
         let right = unsafe divide(node, at: middle)
         if index < middle {
@@ -202,12 +202,12 @@ extension SortedMap {
 
     // MARK: Removing
 
-    /// Takes out the element at a place, which is returned; nil if there is none.
+    /// Removes and returns the element with this key, or returns nil if there is none.
     @discardableResult mutating func remove(at target: Place) -> Element? {
         unsafe find(target) == nil ? nil : removeExisting(at: target).takeRetainedValue()
     }
 
-    /// Takes out the element at a place, where there must be one. The reference goes to whoever calls.
+    /// Removes the element with this key, which must exist. The caller takes ownership of its reference.
     mutating func removeExisting(at target: Place) -> Unmanaged<Element> {
         let leaf = unsafe ownLeaf(at: target)
         let (slot, found) = unsafe Self.lowerBound(leaf, target)
@@ -222,8 +222,9 @@ extension SortedMap {
         return unsafe removed
     }
 
-    /// Takes out all elements from `start` up to but not including `end`, a leaf at a time. The references go
-    /// to whoever calls, in lists of at least `part`, lest a long one has to move as it grows.
+    /// Removes all elements from `start` up to but excluding `end`, one leaf at a time. The caller takes
+    /// ownership of the references. They are returned in lists of at least `part` elements, to avoid
+    /// reallocating one long list.
     mutating func removeAll(
         from start: Place, to end: Place?, inPartsOf part: Int = .max
     ) -> [[Unmanaged<Element>]] {
@@ -240,13 +241,13 @@ extension SortedMap {
             for slot in slots { unsafe removed[last].append(Self.element(leaf.reference(slot))) }
             unsafe leaf.close(slots)
             changeCount(by: -slots.count)
-            // The place is good still: its element was taken out, not given up.
+            // The key is still valid, because its element was removed but not released.
             unsafe refill(leaf, at: target)
         }
     }
 
-    /// Takes out elements of this map, which stand in the order of their places. Those in one leaf cost one
-    /// search. The references go to whoever calls.
+    /// Removes sorted elements that are in this map. Elements in the same leaf share one search. The caller
+    /// takes ownership of the references.
     mutating func removeAll(_ elements: [Unmanaged<Element>]) {
         var next = 0
         while unsafe next < elements.count {
@@ -264,7 +265,7 @@ extension SortedMap {
                 if end > slot { unsafe leaf.close(slot..<end) }
                 slot += 1
             }
-            precondition(next > first, "an element that is not in the map")
+            precondition(next > first, "the element to remove is not in the map")
             changeCount(by: first - next)
             unsafe refill(leaf, at: target)
         }
@@ -276,7 +277,7 @@ extension SortedMap {
         shortenPath()
     }
 
-    /// A root with one child gives way to the child.
+    /// Replaces a root that has only one child with that child.
     private mutating func shortenPath() {
         while true {
             let view = unsafe NodeView(root)
@@ -289,8 +290,8 @@ extension SortedMap {
         unsafe node.count < max(node.isLeaf ? 1 : 2, node.capacity / 3)
     }
 
-    /// Combines the nodes on the path to `target` that are too empty with their neighbours, from below. The
-    /// path is the map's own already.
+    /// Merges the underfull nodes on the path to `target` with their siblings, bottom-up. The path must
+    /// already be unshared.
     private static func fill(at target: Place, in node: NodeView) {
         guard unsafe !node.isLeaf else { return }
         let index = unsafe childIndex(node, target)
@@ -302,16 +303,17 @@ extension SortedMap {
         }
     }
 
-    /// Takes out a child that holds nothing any more. It is not the only one.
+    /// Removes an empty child, which must not be the only one.
     private static func removeChild(_ node: NodeView, _ index: Int) {
-        // The first child has no separator: that of the next one goes.
+        // The first child has no separator, so remove that of the next one.
         let separator = unsafe Unmanaged<Separator>.fromOpaque(node.separator(max(index, 1)))
         unsafe Unmanaged<TreeNode>.fromOpaque(node.reference(index)).release()
         unsafe separator.release()
         unsafe node.close(index)
     }
 
-    /// Makes one child of the children `index - 1` and `index`, or two of like size.
+    /// Merges the children `index - 1` and `index`, or redistributes them evenly if they do not fit in one
+    /// node.
     private static func combine(_ node: NodeView, _ index: Int) {
         let (left, right) = unsafe (node.child(index - 1), node.child(index))
         let (capacity, wanted) = unsafe (left.capacity, left.count + right.count)
@@ -323,7 +325,7 @@ extension SortedMap {
         let isAlike = unsafe Place.compare(left.commonBytes, right.commonBytes) == 0
         if isAlike { unsafe all.setCommon(left.commonBytes) }
         if unsafe !all.isLeaf {
-            // The separator between the two comes down; the right one had none in its slot 0.
+            // The parent's separator moves down, because the right child had none in slot 0.
             let between = unsafe Unmanaged<Separator>.fromOpaque(node.separator(index)).takeUnretainedValue()
             unsafe replaceSeparator(all, left.count, by: between, hadOne: false)
         }

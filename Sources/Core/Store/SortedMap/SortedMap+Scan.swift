@@ -1,14 +1,14 @@
-// Walking through a map in order. Nodes shared between copies can't be linked to their neighbours, so a
-// walk remembers the path from the root.
+// Ordered iteration. Nodes are shared between copies and cannot link to their siblings, so a cursor keeps the
+// path from the root.
 
 extension SortedMap {
     /// A position in a map, or beyond one of its ends. It must not outlive the map.
     @unsafe struct Cursor {
         private var path: [(node: NodeView, slot: Int)] = unsafe []
         private let root: NodeView
-        /// The leaf of the position.
+        /// The current leaf.
         private(set) var leaf: NodeView
-        /// The slot in the leaf; the cursor is beyond an end if the leaf has no such slot.
+        /// The slot in the leaf. It is out of range if the cursor is beyond an end.
         var slot = 0
 
         init(_ map: borrowing SortedMap) {
@@ -17,25 +17,26 @@ extension SortedMap {
             unsafe slot = -1
         }
 
-        /// The element at the position, not retained; nil beyond the ends.
+        /// The current element, unretained, or nil beyond the ends.
         var element: Unmanaged<Element>? {
             guard unsafe slot >= 0, unsafe slot < leaf.count else { return nil }
             return unsafe SortedMap.element(leaf.reference(slot))
         }
 
-        /// Where the element stands; nil beyond the ends.
+        /// The current element's key, or nil beyond the ends.
         var place: Place? {
             guard unsafe slot >= 0, unsafe slot < leaf.count else { return nil }
             return unsafe SortedMap.place(leaf.reference(slot))
         }
 
-        /// Goes to the first element that is not before `target`.
+        /// Moves to the first element that is not before `target`.
         mutating func seek(atOrAfter target: Place) {
             unsafe descend(to: target)
             if unsafe slot == leaf.count { _ = unsafe nextLeaf() }
         }
 
-        /// Goes to the element at `target`, if there is one: without a search, if it is the next one.
+        /// Moves to the element with this key and returns it, if it exists. No search is needed if it is the
+        /// next element.
         mutating func find(_ target: Place) -> Unmanaged<Element>? {
             if unsafe element != nil { unsafe next() }
             if unsafe isAt(target) { return unsafe element }
@@ -47,7 +48,7 @@ extension SortedMap {
             unsafe place.map { unsafe Place.compare($0, target) == 0 } ?? false
         }
 
-        /// Goes to the last element before `target`; to the last of all without one.
+        /// Moves to the last element before `target`, or to the last of all if `target` is nil.
         mutating func seek(before target: Place?) {
             if let target = unsafe target { unsafe descend(to: target) } else { unsafe descendToEnd() }
             unsafe slot -= 1
@@ -66,7 +67,7 @@ extension SortedMap {
             unsafe request(slot - Prefetch.distance)
         }
 
-        /// Asks for an element of the leaf that is looked at soon.
+        /// Prefetches an upcoming element of the leaf.
         private func request(_ coming: Int) {
             guard coming >= 0, unsafe coming < leaf.count else { return }
             unsafe Prefetch.request(leaf.reference(coming), lines: Prefetch.fewLines)
@@ -93,7 +94,7 @@ extension SortedMap {
             unsafe slot = unsafe leaf.count
         }
 
-        /// Goes to the first slot of the leaf to the right; beyond the end if there is none.
+        /// Moves to the first slot of the next leaf, or beyond the end if there is none.
         mutating func nextLeaf() -> Bool {
             var level = unsafe path.count - 1
             while level >= 0, unsafe path[level].slot + 1 >= path[level].node.count { level -= 1 }
@@ -112,7 +113,7 @@ extension SortedMap {
             return true
         }
 
-        /// Goes to the last slot of the leaf to the left; beyond the end if there is none.
+        /// Moves to the last slot of the previous leaf, or before the start if there is none.
         mutating func previousLeaf() -> Bool {
             var level = unsafe path.count - 1
             while level >= 0, unsafe path[level].slot == 0 { level -= 1 }
@@ -132,9 +133,9 @@ extension SortedMap {
         }
     }
 
-    /// Calls `body` with each element from `start` up to but not including `end` until it says false.
-    /// Elements are lent: they live as long as this map does. Bounds are looked at once a leaf. `body` will
-    /// look at about so many cache `lines` of each element.
+    /// Calls `body` with each element from `start` up to but excluding `end`, until it returns false. The
+    /// elements are borrowed from the map. Bounds are checked once per leaf. `lines` is the number of cache
+    /// lines to prefetch per element.
     func scan(
         from start: Place, to end: Place?, descending: Bool = false, lines: Int = Prefetch.fewLines,
         _ body: (Element) -> Bool
@@ -161,7 +162,7 @@ extension SortedMap {
         }
     }
 
-    /// Calls `body` with the elements of a leaf, forwards or backwards; false if it said so.
+    /// Calls `body` with a leaf's elements, forwards or backwards. Returns false if `body` stops the scan.
     @inline(__always) private static func walk(
         _ leaf: NodeView, _ slots: Range<Int>, step: Int, lines: Int, _ body: (Element) -> Bool
     ) -> Bool {
@@ -181,14 +182,14 @@ extension SortedMap {
         return true
     }
 
-    /// How many of a leaf's slots stand before `end`.
+    /// Returns the number of a leaf's slots before `end`.
     static func limit(of leaf: NodeView, _ end: Place?) -> Int {
         guard let end = unsafe end else { return unsafe leaf.count }
         return unsafe lowerBound(leaf, end).slot
     }
 
-    /// How many elements stand from `start` up to but not including `end`. Looks only at the leaves' sizes
-    /// and at the elements next to the bounds.
+    /// Returns the number of elements from `start` up to but excluding `end`. It reads only the leaf sizes
+    /// and the elements next to the bounds.
     func count(from start: Place, to end: Place?) -> Int {
         unsafe withExtendedLifetime(root) {
             var cursor = unsafe Cursor(self)

@@ -1,19 +1,18 @@
-/// A sorted map whose copies cost nothing: a B+tree with shared nodes.
+/// A sorted map that is cheap to copy: a copy-on-write B+tree.
 ///
-/// Copying the map copies one reference. A change copies the nodes on the path to the leaf that are shared
-/// with another copy and writes in place where they are not. Elements are objects that carry their own key;
-/// `Order` says what it is.
+/// Copying the map copies one reference. A change copies the shared nodes on the path to the leaf and
+/// modifies unshared ones in place. Elements are objects that contain their own key, which `Order` extracts.
 struct SortedMap<Order: SortOrder>: Sendable {
     typealias Element = Order.Element
 
-    /// How many elements there are.
+    /// The number of elements.
     private(set) var count = 0
-    /// Written to only where it is not shared: see `TreeNode`.
+    /// Nodes are mutated only if they are uniquely referenced: see `TreeNode`.
     nonisolated(unsafe) var root: TreeNode
-    /// How many elements a leaf and how many children an inner node may have.
+    /// The maximum number of elements per leaf and of children per inner node.
     let leafCapacity, innerCapacity: Int
 
-    /// An empty map. Small capacities are for tests.
+    /// Creates an empty map. Small capacities are for tests.
     init(leafCapacity: Int = 64, innerCapacity: Int = 64) {
         precondition(leafCapacity >= 2 && innerCapacity >= 4)
         self.leafCapacity = leafCapacity
@@ -21,7 +20,7 @@ struct SortedMap<Order: SortOrder>: Sendable {
         unsafe root = TreeNode.make(isLeaf: true, capacity: leafCapacity)
     }
 
-    /// A map made of a whole tree.
+    /// Creates a map from a complete tree.
     init(root: TreeNode, count: Int, leafCapacity: Int, innerCapacity: Int) {
         unsafe self.root = root
         self.count = count
@@ -39,12 +38,12 @@ struct SortedMap<Order: SortOrder>: Sendable {
         unsafe element(reference)._withUnsafeGuaranteedRef { unsafe Order.place(of: $0) }
     }
 
-    /// The place that a slot's prefix is taken from.
+    /// Returns the key of a slot: its element's in a leaf, and its separator in an inner node.
     static func place(in node: NodeView, _ slot: Int) -> Place {
         unsafe node.isLeaf ? place(node.reference(slot)) : node.separatorPlace(slot)
     }
 
-    /// The first slot, of those that have texts, whose place is not before `target`; and whether it is at it.
+    /// Returns the first keyed slot whose key is not before `target`, and whether the keys are equal.
     static func lowerBound(_ node: NodeView, _ target: Place) -> (slot: Int, found: Bool) {
         let common = unsafe node.common
         let first = unsafe node.firstText
@@ -60,7 +59,7 @@ struct SortedMap<Order: SortOrder>: Sendable {
         let prefix = unsafe Place.prefix(of: target.text, skipping: common)
         var low = unsafe node.firstSlot(in: first..<max(first, count), notBelow: prefix)
         guard low < count, unsafe node.prefix(low) == prefix else { return (low, false) }
-        // Equal prefixes: the rest decides. Almost always there is one slot of these.
+        // With equal prefixes, compare the full keys. There is almost always only one such slot.
         var high = low + 1
         if high < count, unsafe node.prefix(high) == prefix {
             high = unsafe prefix == .max ? count : node.firstSlot(in: high..<count, notBelow: prefix + 1)
@@ -74,13 +73,13 @@ struct SortedMap<Order: SortOrder>: Sendable {
         return (low, false)
     }
 
-    /// The child in whose part of the order `target` lies.
+    /// Returns the index of the child whose range contains `target`.
     static func childIndex(_ node: NodeView, _ target: Place) -> Int {
         let (slot, found) = unsafe lowerBound(node, target)
         return found ? slot : slot - 1
     }
 
-    /// The element at a place, not retained: it lives as long as this map does.
+    /// Returns the element with this key, unretained. The map keeps it alive.
     func find(_ target: Place) -> Unmanaged<Element>? {
         var node = unsafe NodeView(root)
         while unsafe !node.isLeaf { unsafe node = unsafe node.child(Self.childIndex(node, target)) }
@@ -90,7 +89,7 @@ struct SortedMap<Order: SortOrder>: Sendable {
 
     // MARK: Prefixes
 
-    /// Makes the common bytes of a node what its first and last text say, and the prefixes accordingly.
+    /// Recomputes a node's common prefix from its first and last key, and then its slot prefixes.
     static func refresh(_ node: NodeView) {
         let first = unsafe node.firstText
         let last = unsafe node.count - 1
@@ -101,8 +100,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
         unsafe setPrefixes(node)
     }
 
-    /// As `refresh`, for a node whose prefixes are right, but only if they don't tell its texts apart: to
-    /// look at all of its texts is dear.
+    /// Calls `refresh` only if some slot prefixes are equal, because reading all keys is expensive. The
+    /// prefixes must already be valid.
     static func refreshIfBlunt(_ node: NodeView) {
         var slot = unsafe node.firstText + 1
         while unsafe slot < node.count {
@@ -111,7 +110,7 @@ struct SortedMap<Order: SortOrder>: Sendable {
         }
     }
 
-    /// Shortens the common bytes of a node to what `text` shares, before it becomes one of its texts.
+    /// Shortens a node's common prefix to the part that `text` shares, before that key is inserted.
     static func admit(_ text: UnsafeRawBufferPointer, to node: NodeView) {
         if unsafe node.count <= node.firstText {
             return unsafe node.setCommon(UnsafeRawBufferPointer(rebasing: text.prefix(TreeNode.commonLimit)))

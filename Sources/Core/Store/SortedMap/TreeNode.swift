@@ -1,18 +1,17 @@
-// The memory of a tree node. All of a node stands behind its header in one allocation:
+// The memory layout of a tree node. Everything follows the header in one allocation:
 //
 //     32 common bytes | prefix and reference of slot 0, of slot 1 … | separator of slot 0 … (inner nodes)
 //
-// A leaf's references are elements. An inner node's are children, and separator i (there is none at 0)
-// is above everything in child i - 1 and not above anything in child i. `common` bytes that all texts of
-// the node begin with are kept apart, so that the prefixes hold the bytes in which the texts differ.
+// A leaf's references are elements, and an inner node's are children. Separator i (there is none at 0) is
+// above everything in child i - 1 and not above anything in child i. The `common` bytes that all keys of the
+// node begin with are stored once, so that the slot prefixes hold the bytes in which the keys differ.
 //
-// A prefix stands beside its reference because a search ends at both: one cache line less to wait for.
+// Each prefix is stored next to its reference, because a search needs both. That saves a cache miss.
 
-/// A node of a `SortedMap`: shared between copies of the map, changed only while it has one owner.
+/// A copy-on-write node of a `SortedMap`.
 ///
-/// No `ManagedBuffer` can be declared sendable, so whoever holds a node says `nonisolated(unsafe)`. That is
-/// true because a node is written to only by the map that found it uniquely referenced, or before anyone
-/// else has it.
+/// A `ManagedBuffer` cannot be `Sendable`, so properties that hold a node use `nonisolated(unsafe)`. That is
+/// safe because a node is mutated only while it is uniquely referenced.
 final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     struct Header {
         var count: Int32
@@ -21,15 +20,15 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         let isLeaf: Bool
     }
 
-    /// What a node knows of one element or child.
+    /// A node's entry for one element or child.
     @unsafe struct Slot {
-        /// Eight bytes of its text, after the common ones: see `Place.prefix(of:skipping:)`.
+        /// The eight bytes of the key after the common prefix: see `SearchKey.prefix(of:skipping:)`.
         var prefix: UInt64
         /// The element or child, which the node owns.
         var reference: UnsafeRawPointer
     }
 
-    /// The most bytes that are stripped from the texts of a node.
+    /// The maximum length of a node's common prefix.
     static let commonLimit = 32
 
     static func make(isLeaf: Bool, capacity: Int) -> TreeNode {
@@ -45,7 +44,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe view.releaseReferences(0..<view.count)
     }
 
-    /// A node of its own with the same slots.
+    /// Returns an unshared copy of the node.
     func copy() -> TreeNode {
         let source = unsafe NodeView(self)
         let node = unsafe TreeNode.make(isLeaf: source.isLeaf, capacity: source.capacity)
@@ -56,7 +55,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     }
 }
 
-/// Direct access to the memory of a node, without counting references: it must not outlive the node.
+/// Direct access to a node's memory, without reference counting. It must not outlive the node.
 @unsafe struct NodeView {
     let header: UnsafeMutablePointer<TreeNode.Header>
     private let memory: UnsafeMutableRawPointer
@@ -67,7 +66,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe self = unsafe NodeView(reference: Unmanaged.passUnretained(node).toOpaque())
     }
 
-    /// The node that a reference of an inner node points to.
+    /// Creates a view from a child reference of an inner node.
     init(reference: UnsafeRawPointer) {
         unsafe (header, memory) = unsafe Unmanaged<TreeNode>.fromOpaque(reference)._withUnsafeGuaranteedRef {
             unsafe $0.withUnsafeMutablePointers { unsafe ($0, UnsafeMutableRawPointer($1)) }
@@ -81,23 +80,23 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         nonmutating set { unsafe header.pointee.count = Int32(truncatingIfNeeded: newValue) }
     }
     var slots: Range<Int> { unsafe 0..<count }
-    /// The first slot that has a text to compare with: an inner node's child 0 has none.
+    /// The first slot that has a key. Slot 0 of an inner node has none.
     var firstText: Int { unsafe isLeaf ? 0 : 1 }
 
-    // MARK: Common bytes
+    // MARK: Common prefix
 
     var common: Int { unsafe Int(header.pointee.common) }
     var commonBytes: UnsafeRawBufferPointer {
         unsafe UnsafeRawBufferPointer(start: memory, count: common)
     }
 
-    /// Takes `text` as the common bytes. It may be the ones that are there already.
+    /// Sets the common prefix. `text` may alias the current one.
     func setCommon(_ text: UnsafeRawBufferPointer) {
         unsafe header.pointee.common = UInt8(text.count)
         if text.count > 0 { unsafe memory.copyMemory(from: text.baseAddress!, byteCount: text.count) }
     }
 
-    /// Takes fewer of the common bytes.
+    /// Truncates the common prefix.
     func shortenCommon(to count: Int) { unsafe header.pointee.common = UInt8(count) }
 
     // MARK: Slots
@@ -113,19 +112,19 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     func prefix(_ slot: Int) -> UInt64 { unsafe table[slot].prefix }
     func setPrefix(_ slot: Int, _ prefix: UInt64) { unsafe table[slot].prefix = prefix }
 
-    /// An element or a child, not retained.
+    /// Returns an element or a child, unretained.
     func reference(_ slot: Int) -> UnsafeRawPointer { unsafe table[slot].reference }
     func setReference(_ slot: Int, _ reference: UnsafeRawPointer) {
         unsafe table[slot].reference = unsafe reference
     }
-    /// A separator, not retained. There is none in slot 0.
+    /// Returns a separator, unretained. Slot 0 has none.
     func separator(_ slot: Int) -> UnsafeRawPointer { unsafe separators[slot] }
     func setSeparator(_ slot: Int, _ separator: UnsafeRawPointer) {
         unsafe separators[slot] = unsafe separator
     }
     func child(_ slot: Int) -> NodeView { unsafe NodeView(reference: reference(slot)) }
 
-    /// The place in memory where a child is referred to, so that it can be replaced by its copy.
+    /// Returns a pointer to a child reference, so that the child can be replaced with a copy.
     func childSlot(_ slot: Int) -> UnsafeMutablePointer<TreeNode> {
         let place = unsafe UnsafeMutableRawPointer(table + slot) + MemoryLayout<UInt64>.stride
         return unsafe place.assumingMemoryBound(to: TreeNode.self)
@@ -135,11 +134,12 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe Unmanaged<Separator>.fromOpaque(separator(slot))._withUnsafeGuaranteedRef { unsafe $0.place }
     }
 
-    /// The first slot of `range` whose prefix is not below `prefix`, the range's end if there is none.
+    /// Returns the first slot of `range` whose prefix is not below `prefix`, or the range's end if there is
+    /// none.
     ///
-    /// It looks at the last slot of every four, which is one of each cache line, and then at the four in
-    /// question. The slots that are looked at don't depend on what is found: the processor waits for all of
-    /// these lines at once, where a search by halves would wait for one after another.
+    /// It checks every fourth slot, which is one per cache line, and then the four candidates. The loads of
+    /// the first pass are independent, so the CPU fetches their cache lines in parallel, whereas a binary
+    /// search would wait for each in turn.
     func firstSlot(in range: Range<Int>, notBelow prefix: UInt64) -> Int {
         var result = range.lowerBound
         var place = range.lowerBound &+ 3
@@ -158,7 +158,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
 
     // MARK: Moving slots
 
-    /// Makes room for one slot; prefix, reference and separator of it are then undefined.
+    /// Inserts an uninitialised slot.
     func open(_ slot: Int) {
         let moved = unsafe count - slot
         unsafe (table + slot + 1).update(from: table + slot, count: moved)
@@ -166,10 +166,10 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe count += 1
     }
 
-    /// Takes one slot away; whoever calls has taken over its references.
+    /// Removes one slot. The caller must have taken ownership of its references.
     func close(_ slot: Int) { unsafe close(slot..<slot + 1) }
 
-    /// Takes slots away; whoever calls has taken over their references.
+    /// Removes slots. The caller must have taken ownership of their references.
     func close(_ slots: Range<Int>) {
         let (slot, next) = (slots.lowerBound, slots.upperBound)
         let moved = unsafe count - next
@@ -178,8 +178,8 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe count -= slots.count
     }
 
-    /// Appends slots of another node of the same kind, which keeps its own. If its slot 0 does not become
-    /// slot 0 here, the separator that is then needed is left for the caller to set.
+    /// Appends and retains slots of another node of the same kind. If the source's slot 0 does not become
+    /// slot 0 here, the caller must set its separator.
     func append(_ source: NodeView, _ range: Range<Int>) {
         let start = unsafe count
         unsafe move(source, range)
@@ -191,7 +191,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         }
     }
 
-    /// As `append`, but the references change hands: whoever calls takes the slots out of `source`.
+    /// Like `append`, but transfers ownership. The caller must remove the slots from `source`.
     func move(_ source: NodeView, _ range: Range<Int>) {
         unsafe precondition(count + range.count <= capacity)
         let start = unsafe count
@@ -202,7 +202,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe count = start + range.count
     }
 
-    /// Gives up the references of some slots.
+    /// Releases the references of some slots.
     func releaseReferences(_ range: Range<Int>) {
         for slot in range {
             unsafe Unmanaged<AnyObject>.fromOpaque(reference(slot)).release()

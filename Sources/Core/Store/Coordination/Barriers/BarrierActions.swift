@@ -1,4 +1,4 @@
-// What is done at barriers: each action with its fields, and what it does. They all give a `BarrierOutcome`.
+// The barrier actions. Each returns a `BarrierOutcome`.
 
 package import Primitives
 
@@ -8,7 +8,7 @@ enum BarrierActions {
     ]
 }
 
-/// Makes a barrier, or gives it other terms.
+/// Creates a barrier or changes its settings.
 package struct PutBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 1), needsRoom = true
     package var barrier = "", terms = BarrierTerms()
@@ -38,7 +38,7 @@ package struct PutBarrier: AuthorizedAction {
     }
 }
 
-/// A party arrives.
+/// Records a party's arrival.
 package struct ArriveAtBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 2), needsRoom = true
     package var barrier = "", arrival = Arrival()
@@ -75,7 +75,7 @@ package struct ArriveAtBarrier: AuthorizedAction {
     }
 }
 
-/// A party leaves, and waits so many milliseconds for all others to leave too.
+/// Records that a party has left, and waits up to `wait` milliseconds for the others to leave.
 package struct LeaveBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 3)
     package var barrier = "", member = "", wait: Int64 = 0
@@ -83,7 +83,7 @@ package struct LeaveBarrier: AuthorizedAction {
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
         try f("barrier", &barrier, .name.needed)
-        try f("member", &member, .name.needed, "a name that is the party's own")
+        try f("member", &member, .name.needed, "the party's unique name")
         try f("wait", &wait, .span(0...Limits.queueMilliseconds))
     }
 
@@ -99,7 +99,7 @@ package struct LeaveBarrier: AuthorizedAction {
     }
 }
 
-/// Breaks the current generation and begins another one.
+/// Breaks the current generation and starts a new one.
 package struct ResetBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 4)
     package var barrier = ""
@@ -120,7 +120,6 @@ package struct ResetBarrier: AuthorizedAction {
     }
 }
 
-/// Removes a barrier.
 package struct DeleteBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 5)
     package var barrier = ""
@@ -151,16 +150,15 @@ extension Refusal {
 // MARK: - Reads
 
 extension Keyspace {
-    /// The barrier with this name, nil if there is none.
     package func barrier(_ name: String) -> Barrier? { coordination.barrier(name) }
 
-    /// Barriers in the order of their names, from the one after `cursor` on.
+    /// Returns barriers in name order, starting after `cursor`.
     package func barriers(after cursor: String? = nil, limit: Int) -> [Barrier] {
         coordination.things(.barrier, after: cursor, limit: limit)
     }
 
-    /// The members of a generation, in the order in which they arrived. Those of the current generation are
-    /// known, and those of the one that was released last.
+    /// Returns the members of a generation in arrival order. Only the current and the last released
+    /// generation are stored.
     package func members(of barrier: Barrier, generation: UInt64) -> [BarrierMember] {
         coordination.members(of: barrier.name, generation).sorted { $0.order < $1.order }
     }

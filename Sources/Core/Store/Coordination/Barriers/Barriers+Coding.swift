@@ -1,6 +1,6 @@
 package import Primitives
 
-// The binary forms of barriers' timers, and of how they break.
+// The binary encodings of barrier timers and break causes.
 
 extension BarrierBreak.Cause: Coded {
     package func encode(into writer: inout ByteWriter) {
@@ -23,7 +23,7 @@ extension BarrierBreak.Cause: Coded {
     }
 }
 
-/// How a barrier's generation was broken, if it was; zero: it was not.
+/// An optional break cause. Nil is encoded as a zero byte.
 struct Brokenness: Coded {
     var cause: BarrierBreak.Cause?
     init(_ cause: BarrierBreak.Cause?) { self.cause = cause }
@@ -42,7 +42,7 @@ struct Brokenness: Coded {
 }
 
 extension BarrierTimer {
-    /// Reads what follows the timer's code.
+    /// Reads the fields after the timer's code.
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         let name = try reader.string()
         switch code {
@@ -53,7 +53,7 @@ extension BarrierTimer {
         }
     }
 
-    /// Writes the timer's code, 30 to 39, and what follows it.
+    /// Writes the timer's code, 30 to 39, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .wait(let name, let generation, let member): writer.form(30, name, generation, member)

@@ -1,6 +1,6 @@
 package import Primitives
 
-// The binary form of what became of barriers and parties, for those who ask again.
+// The binary encoding of barrier outcomes, which are stored for retried requests.
 
 extension BarrierOutcome: ActionResult {
     package static let code = ActionCode(16)
@@ -67,7 +67,7 @@ extension BarrierBreak: Coded {
 }
 
 extension BarrierRefusal: Coded {
-    /// How the command ended, in a word.
+    /// The rejection's category.
     var verdict: Verdict {
         switch self {
         case .notFound: .notFound

@@ -1,7 +1,6 @@
 import Primitives
 
-// The rows of barriers and the changes that they take. What is done for all members of a generation at once
-// is bounded by the number of parties.
+// Barrier rows and their updates. Work on all members of a generation is bounded by the number of parties.
 
 extension RowKey {
     static func members(_ barrier: String, _ generation: UInt64) -> RowKey {
@@ -12,7 +11,7 @@ extension RowKey {
         RowKey(bytes: members(barrier, generation).bytes + Array(name.utf8))
     }
 
-    /// The barrier, the generation and the name of a member, from its row.
+    /// The barrier, generation and member name encoded in a member's row key.
     fileprivate var barrierMember: (barrier: String, generation: UInt64, member: String) {
         let rest = bytes.dropFirst()
         let name = rest.prefix { $0 != 0 }
@@ -30,7 +29,7 @@ extension Coordination {
 
     private mutating func set(_ barrier: Barrier) { set(RowKey(.barrier, barrier.name), barrier) }
 
-    /// Stores a barrier that was used: its time begins anew.
+    /// Stores a barrier after use and restarts its time to live.
     mutating func setUsed(_ barrier: inout Barrier) {
         disarm(barrier.timer)
         let time = barrier.terms.timeToLive
@@ -58,7 +57,7 @@ extension Coordination {
 
     // MARK: - Waiting
 
-    /// A member begins to wait. Whichever request waited for it before does so no more.
+    /// Starts a wait for a member. Any earlier waiting request of that member completes with `outcome`.
     private mutating func wait(
         _ member: inout BarrierMember, of barrier: Barrier, _ generation: UInt64, id: RequestID,
         milliseconds: Int64, instead outcome: BarrierOutcome
@@ -71,7 +70,7 @@ extension Coordination {
         member.timer = arm(.barrier(target), milliseconds: milliseconds)
     }
 
-    /// The request that waits for a member, if any, comes to its end.
+    /// Completes the member's waiting request, if any.
     private mutating func settle(_ member: inout BarrierMember, _ outcome: BarrierOutcome) {
         guard let request = member.request else { return }
         disarm(member.timer)
@@ -80,7 +79,7 @@ extension Coordination {
         news.append(.settled(request, .done(AnyResult(outcome))))
     }
 
-    /// Removes a member, whose request was settled.
+    /// Removes a member. Its request must already be complete.
     private mutating func remove(_ member: BarrierMember, of barrier: Barrier, _ generation: UInt64) {
         let key = RowKey.member(barrier.name, generation, member.name)
         if let lease = member.lease { letGo(key, of: lease) }
@@ -108,7 +107,7 @@ extension Coordination {
             return .released(
                 generation: barrier.released, index: old?.index, parties: barrier.releasedParties)
         }
-        // Who arrives again has left the generation before.
+        // Arriving again implies leaving the previous generation.
         if let old { markLeft(old, of: &barrier) }
         let generation = barrier.generation
         var member: BarrierMember
@@ -143,7 +142,7 @@ extension Coordination {
         return .waiting(generation: generation, arrived: barrier.arrived, parties: parties)
     }
 
-    /// Tells a member of the generation that was released last so.
+    /// Reports the release to a member of the last released generation.
     private mutating func tell(_ member: BarrierMember, of barrier: Barrier) -> BarrierOutcome {
         if !member.isTold {
             var told = member
@@ -154,7 +153,8 @@ extension Coordination {
             generation: barrier.released, index: member.index, parties: barrier.releasedParties)
     }
 
-    /// All have arrived: everybody who waits goes on. Returns the place of one of them in the order.
+    /// Releases all waiters once every party has arrived. Returns the named member's position in the arrival
+    /// order.
     private mutating func release(_ barrier: inout Barrier, for name: String) -> Int {
         forgetReleased(&barrier, .overtaken)
         let generation = barrier.generation
@@ -215,8 +215,8 @@ extension Coordination {
         return .leaving(generation: generation, left: barrier.left, parties: barrier.releasedParties)
     }
 
-    /// A member of the generation that was released last has left; if it was the last one, all who wait for
-    /// that go on.
+    /// Records that a member of the last released generation has left. If it was the last one, completes all
+    /// requests that wait to leave.
     private mutating func markLeft(_ member: BarrierMember, of barrier: inout Barrier) {
         guard !member.hasLeft else { return }
         var member = member
@@ -235,9 +235,9 @@ extension Coordination {
         }
     }
 
-    // MARK: - Ends
+    // MARK: - Removal
 
-    /// Removes the members of the generation that was released last.
+    /// Removes the members of the last released generation.
     private mutating func forgetReleased(_ barrier: inout Barrier, _ cause: BarrierBreak.Cause) {
         guard barrier.released > 0 else { return }
         removeMembers(of: barrier, barrier.released, cause)
@@ -274,9 +274,9 @@ extension Coordination {
         remove(RowKey(.barrier, barrier.name))
     }
 
-    // MARK: - What others cause
+    // MARK: - Abandoned requests, expired leases and timers
 
-    /// Whoever waited for this member has gone: an arrival is taken back unless all have arrived.
+    /// Handles an abandoned wait: withdraws the arrival, unless the generation was already released.
     mutating func abandonBarrier(_ row: RowKey) -> Bool {
         let (name, generation, member) = row.barrierMember
         guard var barrier = barrier(name), var found = self.member(member, of: barrier, generation),
@@ -295,7 +295,7 @@ extension Coordination {
         return true
     }
 
-    /// The lease of a member has ended; what it held was let go already.
+    /// Handles the end of a member's lease. The hold has already been detached from the lease.
     mutating func endBarrierHold(_ row: RowKey) {
         let (name, generation, member) = row.barrierMember
         guard var barrier = barrier(name), var found = self.member(member, of: barrier, generation) else {
@@ -314,7 +314,7 @@ extension Coordination {
         set(barrier)
     }
 
-    /// A timer has run out, which is taken out already.
+    /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: BarrierTimer) {
         switch timer {
         case .wait(let name, let generation, let member):

@@ -4,9 +4,9 @@ package import Primitives
 // broken state of Java's `CyclicBarrier`). With `leave` they also wait for each other at the end: a double
 // barrier (Hunt et al., "ZooKeeper: wait-free coordination for internet-scale systems", 2010, section 2.4).
 
-/// What a barrier is like.
+/// A barrier's configuration.
 package struct BarrierTerms: Fielded, Equatable {
-    /// What happens once all have arrived.
+    /// The behaviour once all parties have arrived.
     package enum Generations: UInt8, WordValue {
         /// The next generation begins.
         case cyclic = 0
@@ -14,16 +14,18 @@ package struct BarrierTerms: Fielded, Equatable {
         case once = 1
     }
 
-    /// How many have to arrive.
+    /// The number of parties that must arrive.
     package var parties = 0
-    /// The barrier is deleted so many milliseconds after it was used last; zero: never.
+    /// The barrier is deleted this many milliseconds after its last use. Zero means never.
     package var timeToLive: Int64 = 0
     package var generations = Generations.cyclic
     package var isOnce: Bool { generations == .once }
     package init() {}
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("parties", &parties, .number(1...Int64(Limits.parties)).needed, "how many have to arrive")
+        try f(
+            "parties", &parties, .number(1...Int64(Limits.parties)).needed,
+            "the number of parties that must arrive")
         try f("ttl", &timeToLive, .span(1...Limits.queueMilliseconds))
         try f("generations", &generations)
     }
@@ -31,21 +33,22 @@ package struct BarrierTerms: Fielded, Equatable {
 
 /// One party's arrival.
 package struct Arrival: Fielded, Equatable {
-    /// Who arrives. Who arrives again in the same generation is not counted twice.
+    /// The party's name. Repeated arrivals in one generation count once.
     package var member = ""
-    /// For how long it waits for the others, in milliseconds; its arrival stays afterwards.
+    /// How long to wait for the others, in milliseconds. The arrival still counts after a timeout.
     package var wait: Int64 = 0
-    /// The lease whose end breaks the barrier, as long as not all have arrived.
+    /// If this lease ends before all parties have arrived, the barrier breaks.
     package var lease: String?
-    /// The generation that it means; nil: the one that has not told it of its release, or the current one.
+    /// The generation to arrive in. Nil means the last released one if the party has not yet been notified of
+    /// the release, and otherwise the current one.
     package var generation: UInt64?
-    /// With this many parties the barrier is made if there is none; with another number it is refused. Zero:
-    /// whatever it has.
+    /// The expected number of parties. A missing barrier is created with it, and a mismatch is rejected. Zero
+    /// accepts any number.
     package var parties = 0
     package init() {}
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("member", &member, .name.needed, "a name that is the party's own")
+        try f("member", &member, .name.needed, "the party's unique name")
         try f("wait", &wait, .span(0...Limits.queueMilliseconds))
         try f("lease", &lease, .lease)
         try f("generation", &generation, .number(1...(1 << 53)))
@@ -53,25 +56,26 @@ package struct Arrival: Fielded, Equatable {
     }
 }
 
-/// What became of a barrier or a party.
+/// The result of a barrier action.
 package enum BarrierOutcome: Sendable, Equatable {
-    /// The barrier has these terms now.
+    /// The barrier was created or reconfigured.
     case configured(Barrier, isNew: Bool)
-    /// All have arrived. The index tells in which order, from 1; nil for who came when it was open already.
+    /// All parties have arrived. `index` is the 1-based arrival position, or nil if the barrier was already
+    /// open.
     case released(generation: UInt64, index: Int?, parties: Int)
     /// The party has arrived and waits for the others.
     case waiting(generation: UInt64, arrived: Int, parties: Int)
-    /// The party has arrived, does not wait (any more), and counts.
+    /// The party's arrival counts, but it is not waiting.
     case arrived(generation: UInt64, arrived: Int, parties: Int)
     /// The party has left and waits for the others.
     case leaving(generation: UInt64, left: Int, parties: Int)
-    /// The party has left; so many parties of its generation have.
+    /// The party has left. `left` is the number of parties of its generation that have left.
     case left(generation: UInt64, left: Int, parties: Int)
-    /// The party had not been released, and has taken back its arrival.
+    /// The party withdrew its arrival before the release.
     case withdrawn(generation: UInt64, arrived: Int, parties: Int)
     /// The barrier broke while the party waited.
     case broken(BarrierBreak)
-    /// This is the generation that begins.
+    /// The barrier was reset and starts a new generation.
     case reset(Barrier)
     /// The barrier was removed.
     case deleted
@@ -79,60 +83,60 @@ package enum BarrierOutcome: Sendable, Equatable {
 
 /// How a generation of a barrier was broken.
 public struct BarrierBreak: Sendable, Equatable {
-    /// What can break a barrier.
+    /// The reason that a barrier broke.
     public enum Cause: Sendable, Equatable {
         /// The lease of this member ended before all had arrived.
         case leaseEnded(member: String)
-        /// Somebody asked for a new generation.
+        /// A client reset the barrier.
         case reset
-        /// Somebody deleted the barrier, or nobody had used it for its time to live.
+        /// The barrier was deleted, or its time to live expired.
         case deleted
-        /// The next generation was released before all of this one had left.
+        /// The next generation was released before all parties of this one had left.
         case overtaken
     }
 
     /// The barrier's name.
     public let barrier: String
-    /// Which generation.
+    /// The broken generation.
     public let generation: UInt64
     package let cause: Cause
 }
 
-/// Why a command changed nothing at a barrier.
+/// The reason that a barrier command was rejected.
 public enum BarrierRefusal: Sendable, Equatable {
     /// There is no barrier with this name.
     case notFound(String)
-    /// It is broken until it is reset.
+    /// The barrier is broken and must be reset.
     case broken(BarrierBreak)
-    /// It has another number of parties, and some have arrived or the number was given in passing.
+    /// The number of parties differs: an arrival specified another number, or an update tried to change it
+    /// after parties had arrived.
     case otherParties(String, parties: Int)
-    /// The generation is past and its members are forgotten, or it has not begun.
+    /// The generation is no longer stored, or has not started.
     case otherGeneration(String, current: UInt64)
     /// The member has not arrived.
     case notArrived(String, member: String)
 }
 
-/// A barrier as it stands in the state.
+/// The stored state of a barrier.
 package struct Barrier: Fielded, Equatable {
-    /// Under what it is known.
     package internal(set) var name = ""
-    /// What it is like.
     package internal(set) var terms = BarrierTerms()
-    /// The generation whose parties arrive now; of one that opens once, the one that is open.
+    /// The generation that parties currently arrive in. For a one-shot barrier it does not advance on
+    /// release.
     package internal(set) var generation: UInt64 = 1
-    /// How many have arrived of it; all of them if it is open.
+    /// The number of parties that have arrived in the current generation.
     package internal(set) var arrived = 0
-    /// The newest generation that all arrived of; zero if there is none.
+    /// The last released generation, or zero if there is none.
     package internal(set) var released: UInt64 = 0
-    /// How many parties it had.
+    /// The number of parties in the last released generation.
     package internal(set) var releasedParties = 0
-    /// How many of them have left.
+    /// The number of those parties that have left.
     package internal(set) var left = 0
-    /// How the current generation was broken; nil if it was not.
+    /// The reason that the current generation broke, or nil if it is intact.
     package internal(set) var broken: BarrierBreak.Cause?
-    /// The log's time when it was made.
+    /// The log time at which the barrier was created.
     package internal(set) var createdAt = WallTime(milliseconds: 0)
-    /// The timer of its time to live; zero if none runs.
+    /// The time-to-live timer, or zero if there is none.
     var timer: UInt64 = 0
 
     package init() {}
@@ -152,31 +156,30 @@ package struct Barrier: Fielded, Equatable {
         try f.hidden(&timer)
     }
 
-    /// Whether it is open for ever, since all have arrived.
+    /// Whether this is a one-shot barrier that has been released and stays open.
     package var isOpen: Bool { terms.isOnce && released == generation }
 }
 
 /// A party in a generation.
 package struct BarrierMember: Fielded, Equatable {
     package internal(set) var name = ""
-    /// The log's time when it arrived.
+    /// The log time of the arrival.
     package internal(set) var since = WallTime(milliseconds: 0)
-    /// Its place in the order of arrival, from 1; zero as long as not all have arrived.
+    /// The 1-based arrival position. Zero until the generation is released.
     package internal(set) var index = 0
-    /// The lease that it arrived under.
+    /// The lease that the arrival is attached to.
     package internal(set) var lease: String?
-    /// Whether it has left.
     package internal(set) var hasLeft = false
-    /// Whether a request waits for it.
+    /// Whether the member has a waiting request.
     package var isWaiting: Bool { request != nil }
 
-    /// Grows in the order of arrival.
+    /// A sequence number that orders arrivals.
     var order: UInt64 = 0
-    /// Whether it was told that all have arrived.
+    /// Whether the member has been notified of the release.
     var isTold = false
-    /// The request that waits.
+    /// The waiting request.
     var request: RequestID?
-    /// The timer of that wait; zero if none runs.
+    /// The timer of that wait, or zero if there is none.
     var timer: UInt64 = 0
     package init() {}
 
@@ -193,15 +196,15 @@ package struct BarrierMember: Fielded, Equatable {
     }
 }
 
-/// What happens to a barrier when a timer has run out.
+/// The target of a barrier timer.
 enum BarrierTimer: Equatable, Sendable {
-    /// A member's wait is over.
+    /// A member's wait times out.
     case wait(barrier: String, generation: UInt64, member: String)
-    /// The barrier was not used for its time to live.
+    /// The barrier's time to live expires.
     case end(barrier: String)
 }
 
 extension Limits {
-    /// No barrier has more parties than this.
+    /// The maximum number of parties of a barrier.
     public static let parties = 4_096
 }

@@ -1,6 +1,6 @@
-// What is done with groups: each action with its fields, and what it does. They all give a `GroupOutcome`.
-// Whoever comes or goes marks the group, and its partitions are shared out once before the command ends,
-// however many came or went. A member goes by the end of its lease, whatever the reason.
+// The group actions. Each returns a `GroupOutcome`. A join or leave marks the group, and it is rebalanced
+// once before the command ends, however many members changed. A member always leaves by having its lease
+// ended.
 
 package import Primitives
 
@@ -11,7 +11,7 @@ enum GroupActions {
     ]
 }
 
-/// Makes a group, or changes what is said of it.
+/// Creates a group or updates its settings.
 package struct PutGroup: AuthorizedAction {
     package static let code = ActionCode(12, 1), needsRoom = true
     package var group = "", partitions: Int?, strategy: GroupStrategy?
@@ -57,7 +57,7 @@ package struct PutGroup: AuthorizedAction {
     }
 }
 
-/// Makes a worker a member, or begins its time anew.
+/// Adds a worker to the group, or renews its membership.
 package struct JoinGroup: AuthorizedAction {
     package static let code = ActionCode(12, 2)
     package var group = "", worker = ""
@@ -87,7 +87,7 @@ package struct JoinGroup: AuthorizedAction {
         return addMember(to: &state)
     }
 
-    /// Adds the worker, which is no member, and rebalances the group.
+    /// Adds the worker, which must not be a member yet, and rebalances the group.
     fileprivate func addMember(to state: inout Keyspace) -> GroupOutcome {
         let lease = state.grantLease(LeaseTerms(timeToLive: timeToLive, name: worker), isPrivate: true)
         let row = RowKey.member(worker, of: group)
@@ -135,7 +135,7 @@ package struct ClaimMembership: AuthorizedAction {
     }
 }
 
-/// A member has seen this generation, and stopped whatever is not its own any more.
+/// Acknowledges a generation: the member has stopped work on all partitions revoked from it.
 package struct SyncGroup: AuthorizedAction {
     package static let code = ActionCode(12, 3)
     package var group = "", worker = "", generation: UInt64 = 0
@@ -144,7 +144,7 @@ package struct SyncGroup: AuthorizedAction {
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
         try f("group", &group, .name.needed)
         try f("worker", &worker, .name.needed, Limits.aboutWorkers)
-        try f("generation", &generation, .any.needed, "what the member was told last")
+        try f("generation", &generation, .any.needed, "the generation of the member's latest assignment")
     }
 
     package var permission: Need { Need(.acquire, .groups, group) }
@@ -161,7 +161,7 @@ package struct SyncGroup: AuthorizedAction {
     }
 }
 
-/// A member has stopped everything, and goes.
+/// Removes a member that has stopped work on all its partitions.
 package struct LeaveGroup: AuthorizedAction {
     package static let code = ActionCode(12, 4), endsLeases = true
     package var group = "", worker = ""
@@ -181,7 +181,7 @@ package struct LeaveGroup: AuthorizedAction {
     }
 }
 
-/// Removes a group with its members.
+/// Removes a group and its members.
 package struct DeleteGroup: AuthorizedAction {
     package static let code = ActionCode(12, 5), endsLeases = true
     package var group = ""
@@ -206,7 +206,7 @@ extension Refusal {
 }
 
 extension Keyspace {
-    /// A member did not give up in time what it was to give up: it is put out.
+    /// Evicts a member that did not release its revoked partitions in time.
     mutating func putOut(_ row: RowKey) {
         guard let member: GroupMember = coordination.value(row) else { return }
         _ = endLeases([member.lease])
@@ -221,44 +221,42 @@ extension Keyspace {
     }
 }
 
-// MARK: - Questions
+// MARK: - Reads
 
 extension Keyspace {
-    /// The group with this name, nil if there is none.
     package func group(_ name: String) -> PartitionGroup? { coordination.group(name) }
 
-    /// Groups in the order of their names, from the one after `cursor` on.
+    /// Returns groups in name order, starting after `cursor`.
     package func groups(after cursor: String? = nil, limit: Int) -> [PartitionGroup] {
         coordination.things(.group, after: cursor, limit: limit)
     }
 
-    /// A member of a group, nil if there is none with this name.
     package func groupMember(_ worker: String, of group: String) -> GroupMember? {
         coordination.value(.member(worker, of: group))
     }
 
-    /// The lease of the member of a group with this row, nil if it is gone.
+    /// Returns the lease of the group member in this row, or nil if the member has left.
     package func lease(ofMemberAt row: RowKey) -> String? {
         coordination.value(row, as: GroupMember.self)?.lease
     }
 
-    /// The members of a group, in the order of their names.
+    /// Returns a group's members in name order.
     package func groupMembers(of name: String) -> [GroupMember] { coordination.members(of: name) }
 
-    /// What a member owns, without what it is to give up; nil if there is no such member.
+    /// Returns a member's partitions, excluding those being revoked. Nil if there is no such member.
     package func assignment(of worker: String, in group: String) -> GroupAssignment? {
         groupMember(worker, of: group).map { coordination.assignment(of: $0, in: group) }
     }
 
-    /// Who owns each partition of a group and who gets it next, as places among ``groupMembers(of:)``, and
-    /// the owner's token.
+    /// Returns each partition's current and next owner, as indices into ``groupMembers(of:)``, and the
+    /// owner's fencing token.
     package func owners(in name: String) -> [(owner: Int?, next: Int?, token: UInt64)] {
         let members = coordination.members(of: name)
         let indexes = Dictionary(uniqueKeysWithValues: members.enumerated().map { ($1.number, $0) })
         return coordination.places(of: name).map { (indexes[$0.owner], indexes[$0.next], $0.token) }
     }
 
-    /// The token of who owns a partition, nil if nobody does.
+    /// Returns the fencing token of a partition's owner, or nil if it has none.
     package func currentToken(ofPartition partition: Int, of group: String) -> UInt64? {
         let places = coordination.places(of: group)
         guard places.indices.contains(partition), places[partition].owner != 0 else { return nil }

@@ -1,30 +1,31 @@
-// The members of groups as local states and steps.
+// The state machine specification of a group member.
 
 public import Primitives
 
-/// A member of a group in its life.
+/// The lifecycle state of a group member.
 public enum GroupMemberState: String, SpecifiedState {
-    /// The worker is no member.
+    /// The worker is not a member.
     case absent
-    /// It owns what it was told last, and nothing else.
+    /// The member owns exactly its latest assignment.
     case steady
-    /// It was told to give up partitions that it still owns.
+    /// The member still owns partitions that it must release.
     case revoking
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .absent: "the worker is no member of the group, and owns none of its partitions"
-        case .steady: "it owns the partitions that it was told last, and no others"
-        case .revoking: "it was told to give up partitions; they stay its own until it has acknowledged that"
+        case .absent: "the worker is not a member of the group and owns none of its partitions"
+        case .steady: "the member owns exactly the partitions of its latest assignment"
+        case .revoking:
+            "the member must release some partitions; it owns them until it acknowledges the revocation"
         }
     }
 
-    /// Nobody is a member until it joins.
+    /// A worker starts outside the group.
     public static var initial: GroupMemberState { .absent }
 }
 
-/// What changes a member of a group.
+/// The cause of a group member's state transition.
 public enum GroupMemberCause: String, SpecifiedCause {
     case joined
     case told
@@ -32,19 +33,24 @@ public enum GroupMemberCause: String, SpecifiedCause {
     case spared
     case gone
 
-    /// What has to be so.
+    /// The condition that triggers the transition.
     public var condition: String {
         switch self {
         case .joined:
-            "it joined: partitions without an owner are its own at once, others when they are given up"
-        case .told: "partitions of its own are to go to another member: it was told a generation without them"
-        case .acknowledged: "it acknowledged the present generation: what it gave up has its next owner now"
-        case .spared: "who was to get its partitions is gone, or gets others: it keeps them"
-        case .gone: "its lease has ended: it left, it was silent, or it did not give partitions up in time"
+            "the worker joined: it gets unowned partitions at once, and others when their owners release them"
+        case .told: "some of its partitions were reassigned: its new generation does not include them"
+        case .acknowledged:
+            """
+            the member acknowledged the current generation: the revoked partitions passed to their next \
+            owners
+            """
+        case .spared: "the next owner left or was assigned other partitions: the member keeps its own"
+        case .gone:
+            "its lease ended: the member left, stopped renewing, or did not release partitions in time"
         }
     }
 
-    /// From which states to which it leads.
+    /// The transitions that this cause allows.
     public var steps: [SpecifiedStep<GroupMemberState>] {
         switch self {
         case .joined: [.init(.absent, .steady)]
@@ -56,14 +62,14 @@ public enum GroupMemberCause: String, SpecifiedCause {
 }
 
 extension GroupMember {
-    /// How it stands.
+    /// The member's lifecycle state.
     public var state: GroupMemberState { isRevoking ? .revoking : .steady }
 }
 
 extension AlgorithmSpecification {
-    /// Partitions that members of a group own.
+    /// The specification of partition ownership in groups.
     public static let group = AlgorithmSpecification(
-        "group", title: "Groups: partitions with one owner at a time, who gives up before another begins",
+        "group", title: "Groups: partitions with one owner at a time, released before they are reassigned",
         purpose: .coordination, subject: "each member of each group",
         source: "Kafka, KIP-429: incremental cooperative rebalancing, 2019", causes: GroupMemberCause.self,
         messages: NoMessage.self)

@@ -1,7 +1,6 @@
 package import Primitives
 
-// The binary forms of what comes of groups, and of who owns their partitions. Codes are never given to
-// anything else.
+// The binary encodings of group outcomes and partition assignments. Codes must never be reused.
 
 extension GroupOutcome {
     package static let code = ActionCode(12)
@@ -37,7 +36,7 @@ extension GroupOutcome {
 }
 
 extension GroupRefusal: Coded {
-    /// How the command ended, in a word.
+    /// The rejection's category.
     var verdict: Verdict {
         switch self {
         case .notFound, .memberNotFound: .notFound
@@ -70,7 +69,7 @@ extension GroupRefusal: Coded {
     }
 }
 
-/// Who owns the partitions of a group, all in one row: they are shared out together.
+/// All partition assignments of a group. They share one row because they are rebalanced together.
 struct PartitionPlaces: Fielded {
     var places: [PartitionPlace] = []
 

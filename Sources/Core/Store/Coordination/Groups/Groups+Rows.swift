@@ -1,7 +1,7 @@
 import Primitives
 
-// The rows of groups: one of settings, one with the owners of all partitions, which a command reads and
-// writes as a whole, and one for each member.
+// A group has one row for its settings, one for all partition assignments, which a command reads and writes
+// as a whole, and one per member.
 
 extension Coordination {
     func group(_ name: String) -> PartitionGroup? { value(RowKey(.group, name)) }
@@ -15,7 +15,7 @@ extension Coordination {
         return members
     }
 
-    /// Who owns each partition of a group; none if there is no such group.
+    /// Returns the assignment of each partition, or an empty array if the group does not exist.
     func places(of name: String) -> [PartitionPlace] {
         let row: PartitionPlaces? = value(RowKey(.groupPlaces, name))
         return row?.places ?? []
@@ -40,14 +40,14 @@ extension Coordination {
         news.append(.changed(RowKey(.group, group.name)))
     }
 
-    /// Removes a group that has no members any more.
+    /// Removes a group. It must have no members.
     mutating func removeGroup(_ name: String) {
         remove(RowKey(.group, name))
         remove(RowKey(.groupPlaces, name))
         news.append(.changed(RowKey(.group, name)))
     }
 
-    /// A member is gone, since its lease has ended. What it had goes to others before the command ends.
+    /// Removes a member whose lease has ended. Its partitions are reassigned before the command ends.
     mutating func endMember(_ row: RowKey) {
         guard let member: GroupMember = value(row) else { return }
         let name = String(decoding: row.bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)
@@ -58,16 +58,15 @@ extension Coordination {
         leftGroups.insert(name)
     }
 
-    /// Shares out what was left by those who are gone.
+    /// Rebalances the groups that lost members during this command.
     mutating func shareOutGroups() {
         guard !leftGroups.isEmpty else { return }
         for name in leftGroups.sorted() { shareOut(name) }
         leftGroups.removeAll()
     }
 
-    /// Shares the partitions of a group out among those who are its members now. With `anew` what was decided
-    /// before does not count. What has no owner is given at once; what a living member has, it is told to
-    /// give up.
+    /// Distributes a group's partitions among its current members. `fromScratch` treats every member as new.
+    /// Unowned partitions are assigned at once; those of a live member are revoked first.
     mutating func shareOut(_ name: String, anew: Bool = false) {
         guard let group = group(name) else { return }
         var sharing = Sharing(group, members(of: name), places(of: name))
@@ -88,7 +87,7 @@ extension Coordination {
         finish(sharing, generation, .spared)
     }
 
-    /// A member has given up what it was to give up: it goes on to whom it is for. Answers how much that was.
+    /// Passes a member's revoked partitions to their next owners. Returns the number of partitions.
     mutating func release(by member: GroupMember, of name: String) -> Int {
         guard let group = group(name) else { return 0 }
         var sharing = Sharing(group, members(of: name), places(of: name))
@@ -105,8 +104,8 @@ extension Coordination {
         return released.count
     }
 
-    /// Writes a group after its partitions were shared out: members whose own have changed are told. The
-    /// cause is why one has nothing to give up any more.
+    /// Stores a rebalanced group and notifies the members whose assignments changed. `endCause` is reported
+    /// for members that leave the revoking state.
     private mutating func finish(_ sharing: Sharing, _ generation: UInt64, _ relief: GroupMemberCause) {
         var group = sharing.group
         var revoking = [Bool](repeating: false, count: sharing.members.count)
@@ -141,17 +140,17 @@ extension Coordination {
     }
 }
 
-/// A group while its partitions are shared out.
+/// The working state of a rebalance.
 private struct Sharing {
     let group: PartitionGroup
-    /// In the order of their names.
+    /// The members in name order.
     let members: [GroupMember]
-    /// The places of the members by their numbers.
+    /// Maps member numbers to indices in `members`.
     let indexes: [UInt64: Int]
     var places: [PartitionPlace]
-    /// Which members own other partitions than before.
+    /// For each member, whether its assignment changed.
     var hasChanged: [Bool]
-    /// Which of them were told just now to give something up.
+    /// For each member, whether this rebalance revoked one of its partitions.
     var hasToGiveUp: [Bool]
 
     init(_ group: PartitionGroup, _ members: [GroupMember], _ places: [PartitionPlace]) {
@@ -163,7 +162,7 @@ private struct Sharing {
         hasToGiveUp = hasChanged
     }
 
-    /// A partition is to be with a member: it is given to it now, or as soon as its owner has given it up.
+    /// Assigns a partition to a member, either immediately or once its current owner releases it.
     mutating func give(_ partition: Int, to member: Int, _ generation: UInt64) {
         let number = members[member].number
         var current = indexes[places[partition].owner]

@@ -1,20 +1,20 @@
 import Primitives
 
-// The strategies: who of so many members is to own which partition. They see places and no names but where a
-// name is hashed, and what they answer depends on nothing but what they are given.
+// The partition assignment strategies. They are pure functions that identify members by index and use names
+// only for hashing.
 
-/// Partitions to be shared out among members, which stand here by their places in the order of their names.
+/// The input of an assignment strategy. Members are identified by their index in name order.
 struct PartitionShares {
-    /// Who is to have each partition as far as it was decided; nil if that member is gone, or nobody was.
+    /// Each partition's previously chosen owner, or nil if there was none or it has left.
     let wanted: [Int?]
-    /// Who owns each; nil: nobody.
+    /// Each partition's current owner, or nil if it has none.
     let owners: [Int?]
     /// The names of the members, sorted.
     let members: [String]
-    /// Those of them that were not there when it was decided.
+    /// The members that joined since the previous assignment.
     let newcomers: [Int]
 
-    /// Decides who is to have each. There is a member.
+    /// Chooses an owner for each partition. There must be at least one member.
     func share(by strategy: GroupStrategy) -> [Int] {
         switch strategy {
         case .consistentHash: byHash()
@@ -23,8 +23,8 @@ struct PartitionShares {
         }
     }
 
-    /// Each goes to the member whose name and its number together have the greatest weight. Who was the
-    /// heaviest still is, but for newcomers: so a command looks at few weights.
+    /// Rendezvous hashing: each partition goes to the member with the greatest weight for it. Only a newcomer
+    /// can outweigh the previous winner, so few weights need to be computed.
     private func byHash() -> [Int] {
         let seeds = members.map { fnv1a($0.utf8) }
         return wanted.indices.map { partition in
@@ -45,9 +45,9 @@ struct PartitionShares {
         }
     }
 
-    /// The number at that place of the sequence of SplitMix64 (Steele, Lea and Flood, 2014) that begins with
-    /// the hash. FNV-1a alone would not do: names that differ in the last letter have hashes whose high bits
-    /// hardly differ, and one member would get what another should.
+    /// Returns the partition's element of the SplitMix64 sequence (Steele, Lea and Flood, 2014) seeded with
+    /// the name's hash. FNV-1a alone is not enough: names that differ only in the last letter have nearly
+    /// equal high bits, which would skew the assignment.
     static func weight(_ seed: UInt64, _ partition: Int) -> UInt64 {
         var bits = seed &+ UInt64(partition + 1) &* 0x9e37_79b9_7f4a_7c15
         bits = (bits ^ bits >> 30) &* 0xbf58_476d_1ce4_e5b9
@@ -55,8 +55,8 @@ struct PartitionShares {
         return bits ^ bits >> 31
     }
 
-    /// Members keep what they have up to their share, and the rest goes to those who have less. The shares
-    /// that are greater by one go to those who have most, so that nothing moves for their sake.
+    /// Members keep their partitions up to their quota, and the rest go to members below theirs. The quotas
+    /// that are larger by one go to the members with the most partitions, which minimises movement.
     private func sticky() -> [Int] {
         var counts = [Int](repeating: 0, count: members.count)
         for member in wanted { if let member { counts[member] += 1 } }
@@ -73,7 +73,8 @@ struct PartitionShares {
                 room[member] -= 1
             }
         }
-        // First what is where it should be; then what is on its way; then what need not leave its owner.
+        // Keep partitions that are already in place, then those in transit, then those that can stay with
+        // their owner.
         settle { wanted[$0] == owners[$0] ? wanted[$0] : nil }
         settle { wanted[$0] }
         settle { owners[$0] }

@@ -1,19 +1,19 @@
 package import Primitives
 
-// Groups: the partitions of something, each owned by one member of a group at a time. When members come and
-// go, partitions move, and nothing else is disturbed (cooperative rebalancing: Kafka's KIP-429, 2019). A
-// partition that moves from a living member is taken from it in two steps: it is told, and the partition goes
-// on only after it has said that it has stopped, or is gone.
+// Groups: each partition of a resource is owned by one member at a time. When members join or leave, only the
+// partitions that move are interrupted (cooperative rebalancing: Kafka's KIP-429, 2019). A partition moves
+// from a live member in two steps: it is revoked, and then reassigned once the member has acknowledged that
+// or has left.
 
-/// How it is decided which member owns which partition.
+/// The strategy that assigns partitions to members.
 package enum GroupStrategy: UInt8, WordValue {
-    /// By the members' names alone, and a new member only takes partitions, and one that goes only leaves
-    /// some: rendezvous hashing (Thaler and Ravishankar, 1998). Members have about as many as each other.
+    /// Rendezvous hashing on member names (Thaler and Ravishankar, 1998). Partitions move only to a joining
+    /// member or from a leaving one. The counts are approximately equal.
     case consistentHash = 1
-    /// In turn, by the order of the members' names. They have as many as each other, give or take one; when
-    /// one comes or goes most partitions move.
+    /// Round robin in name order. The counts differ by at most one, but most partitions move when a member
+    /// joins or leaves.
     case roundRobin = 2
-    /// Members have as many as each other, give or take one, and as few partitions as possible move.
+    /// The counts differ by at most one, and as few partitions as possible move.
     case sticky = 3
 
     package var word: String {
@@ -25,23 +25,22 @@ package enum GroupStrategy: UInt8, WordValue {
     }
 }
 
-/// A group as it stands in the state; its members and who owns what have rows of their own.
+/// The stored state of a group. Its members and assignments have their own rows.
 package struct PartitionGroup: Fielded, Equatable {
     package internal(set) var name = ""
-    /// How many partitions there are, numbered from 0.
+    /// The number of partitions. They are numbered from 0.
     package internal(set) var partitions = Limits.defaultPartitions
-    /// How they are shared out.
     package internal(set) var strategy = GroupStrategy.sticky
-    /// For how long a member may go on with partitions that it is to give up, in milliseconds.
+    /// The time that a member has to release revoked partitions, in milliseconds.
     package internal(set) var revocationTime = Limits.defaultRevocationTime
-    /// The last generation: when the partitions of any member changed last; zero before there was one.
+    /// The generation of the latest assignment change, or zero if there has been none.
     package internal(set) var generation: UInt64 = 0
-    /// So many partitions are on their way from one member to another.
+    /// The number of partitions that are moving between members.
     package internal(set) var moving = 0
     package internal(set) var createdAt = WallTime(milliseconds: 0)
     package init() {}
 
-    /// Whether every partition is with the member that is to have it.
+    /// Whether every partition has reached its assigned member.
     package var isSettled: Bool { moving == 0 }
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -58,19 +57,18 @@ package struct PartitionGroup: Fielded, Equatable {
 /// A member of a group.
 public struct GroupMember: Fielded, Equatable {
     package internal(set) var worker = ""
-    /// The lease that it ends with.
+    /// The lease that keeps the membership alive.
     package internal(set) var lease = ""
-    /// What stands for it among the owners of partitions: no other member ever has the same.
+    /// The unique number that identifies the member in partition assignments. It is never reused.
     var number: UInt64 = 0
-    /// When its partitions changed last.
+    /// The generation in which the member's assignment last changed.
     package internal(set) var generation: UInt64 = 0
-    /// Puts it out unless it says before that it has given up what it was to give up; zero if that is
-    /// nothing.
+    /// The timer that evicts the member unless it acknowledges a revocation first. Zero if none is pending.
     var timer: UInt64 = 0
     package internal(set) var joinedAt = WallTime(milliseconds: 0)
     package init() {}
 
-    /// Whether it still owns partitions that it was told to give up.
+    /// Whether the member still owns partitions that it must release.
     package var isRevoking: Bool { timer != 0 }
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -83,13 +81,13 @@ public struct GroupMember: Fielded, Equatable {
     }
 }
 
-/// Who owns a partition. Members stand here by their numbers; zero is nobody.
+/// The ownership of one partition. Members are identified by number, and zero means none.
 struct PartitionPlace: Fielded, Equatable {
-    /// Who owns it.
+    /// The current owner.
     var owner: UInt64 = 0
-    /// Who gets it as soon as the owner has given it up; zero if it stays where it is.
+    /// The member that gets the partition once the owner releases it, or zero if it is not moving.
     var next: UInt64 = 0
-    /// The generation in which the owner got it: its fencing token.
+    /// The fencing token: the generation in which the owner got the partition.
     var token: UInt64 = 0
 
     mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -99,12 +97,12 @@ struct PartitionPlace: Fielded, Equatable {
     }
 }
 
-/// What a member owns, without what it is to give up.
+/// The partitions that a member owns, excluding those being revoked.
 public struct GroupAssignment: Fielded, Equatable {
-    /// One of its partitions.
+    /// A partition with its fencing token.
     package struct Partition: Fielded, Equatable {
         package var number = 0
-        /// What entitles the member to it: greater than that of all owners before.
+        /// The fencing token. It is greater than those of all previous owners.
         package var token: UInt64 = 0
         package init() {}
         package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -114,9 +112,9 @@ public struct GroupAssignment: Fielded, Equatable {
     }
 
     package var group = "", worker = ""
-    /// Since when it is so: greater than all before, of any group.
+    /// The generation of this assignment. Generations increase across all groups.
     package var generation: UInt64 = 0
-    /// The partitions, in their order.
+    /// The partitions in ascending order.
     package var partitions: [Partition] = []
     package init() {}
 
@@ -128,52 +126,51 @@ public struct GroupAssignment: Fielded, Equatable {
     }
 }
 
-/// What became of a group or a member.
+/// The result of a group action.
 package enum GroupOutcome: ActionResult {
-    /// It is there, with these settings.
+    /// The group was created or reconfigured.
     case configured(PartitionGroup, isNew: Bool)
-    /// The worker is a member under this lease, and owns this.
+    /// The worker is a member, with this assignment and lease.
     case joined(GroupAssignment, Lease, isNew: Bool)
-    /// The member's word counts, and so many partitions have gone on to others.
+    /// The generation was acknowledged, and `released` partitions passed to other members.
     case synced(generation: UInt64, released: Int)
-    /// The member is gone.
+    /// The member left.
     case left(String)
-    /// The group is gone, and so many members with it.
+    /// The group and its members were removed.
     case deleted(members: Int)
 }
 
-/// Why nothing was changed about groups.
+/// The reason that a group command was rejected.
 public enum GroupRefusal: Sendable, Equatable {
     /// There is no group with this name.
     case notFound(String)
-    /// The group has no such member, or not any more.
+    /// The worker is not, or is no longer, a member.
     case memberNotFound(String, worker: String)
-    /// The member's present generation is another one.
+    /// The request named a generation other than the member's current one.
     case otherGeneration(named: UInt64, current: UInt64)
-    /// The number of partitions stays while there are members, so many.
+    /// The number of partitions cannot change while the group has members.
     case hasMembers(String, Int)
-    /// The group has as many members as it may.
+    /// The group has the maximum number of members.
     case tooManyMembers(Int)
     /// Another process has joined the group under the member's name.
     case fenced(String, worker: String)
 }
 
 extension Limits {
-    /// No group has more partitions.
+    /// The maximum number of partitions of a group.
     public static let groupPartitions = 4_096
-    /// No group has more members.
+    /// The maximum number of members of a group.
     public static let groupMembers = 1_024
-    /// So many partitions a group has unless something else is said.
+    /// The default number of partitions of a group.
     public static let defaultPartitions = 64
-    /// So long a member has to give partitions up unless something else is said, in milliseconds.
+    /// The default time that a member has to release revoked partitions, in milliseconds.
     public static let defaultRevocationTime: Int64 = 30_000
 }
 
 extension RowKey {
-    /// Whether it is that of a member of a group, which changes with what the member owns.
+    /// Whether this is a group member's row, which changes with the member's assignment.
     public var isGroupMember: Bool { kind == .groupMember }
 
-    /// The row of a member of a group.
     package static func member(_ worker: String, of group: String) -> RowKey {
         RowKey(.groupMember, group, worker.utf8)
     }

@@ -1,33 +1,34 @@
-// Parts of jobs as local states and steps.
+// The state machine specification of a job part.
 
 public import Primitives
 
-/// A part of a job in its life.
+/// The lifecycle state of a job part.
 public enum PartState: String, SpecifiedState {
-    /// It can be claimed.
+    /// The part can be claimed.
     case open
-    /// A worker has it.
+    /// One worker has claimed the part.
     case claimed
-    /// Two workers have it.
+    /// Two workers have claimed the part.
     case doubled
-    /// It was done.
+    /// The part has a result.
     case done
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .open: "it can be claimed"
-        case .claimed: "a worker has it, with a fencing token greater than all before, until a timer ends"
-        case .doubled: "a second worker has it, too: the first result wins"
-        case .done: "there is a result, which stays; it is never handed out again"
+        case .open: "the part can be claimed"
+        case .claimed:
+            "one worker holds a claim until it times out, with a fencing token greater than all earlier ones"
+        case .doubled: "a second worker also holds a claim: the first result wins"
+        case .done: "the part has its final result and is never claimed again"
         }
     }
 
-    /// Nobody has it until it is claimed.
+    /// A part starts unclaimed.
     public static var initial: PartState { .open }
 }
 
-/// What changes a part.
+/// The cause of a job part's state transition.
 public enum PartCause: String, SpecifiedCause {
     case claimed
     case backedUp = "backed_up"
@@ -37,21 +38,21 @@ public enum PartCause: String, SpecifiedCause {
     case released
     case withdrawn
 
-    /// What has to be so.
+    /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .claimed: "a worker asked for a part, and it was the first that was open"
+        case .claimed: "a worker requested a part, and this was the first open one"
         case .backedUp:
-            "a worker asked while no part was open, and another one had had this for longest, and for long"
-        case .completed: "who holds one of its claims gave a result that suits; other claims end with it"
-        case .failed: "who holds one of its claims said that it failed"
-        case .timedOut: "a claim's time was over, measured by the leader"
-        case .released: "who holds one of its claims gave it back: the attempt does not count"
-        case .withdrawn: "a claim's request was given up before its answer was taken"
+            "a worker requested a part while none was open, and this one had the oldest overdue claim"
+        case .completed: "a claim's holder submitted a valid result; the other claims end"
+        case .failed: "a claim's holder reported a failure"
+        case .timedOut: "a claim timed out on the leader's clock"
+        case .released: "a claim's holder released it: the attempt does not count"
+        case .withdrawn: "the claim request was abandoned before the client received the response"
         }
     }
 
-    /// From which states to which it leads.
+    /// The transitions that this cause allows.
     public var steps: [SpecifiedStep<PartState>] {
         switch self {
         case .claimed: [.init(.open, .claimed)]
@@ -64,9 +65,10 @@ public enum PartCause: String, SpecifiedCause {
 }
 
 extension AlgorithmSpecification {
-    /// Work that many finish together.
+    /// The specification of jobs that many workers complete together.
     public static let job = AlgorithmSpecification(
-        "job", title: "Jobs: parts that many finish together, stragglers helped out", purpose: .cooperation,
+        "job", title: "Jobs: parts processed by many workers, with backup workers for stragglers",
+        purpose: .cooperation,
         subject: "each part of each job",
         source: "Dean and Ghemawat, MapReduce: Simplified data processing on large clusters, 2004 (backup "
             + "tasks: 3.6)",

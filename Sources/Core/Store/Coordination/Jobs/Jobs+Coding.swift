@@ -1,7 +1,6 @@
 package import Primitives
 
-// The binary forms of jobs: their commands, their rows and their timers. Codes are never given to anything
-// else.
+// The binary encodings of job commands, rows and timers. Codes must never be reused.
 
 extension JobID: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self.init(try reader.varint()) }
@@ -161,21 +160,21 @@ extension JobPart: Coded {
     }
 }
 
-/// How many jobs there are.
+/// Counters and timers that cover all jobs.
 struct JobCounts: Coded, Equatable, Sendable {
     var running: UInt64 = 0
-    /// Those that are finished and still known.
+    /// The number of finished jobs that are still stored.
     var finished: UInt64 = 0
-    /// What those hold.
+    /// The total size of those jobs in bytes.
     var finishedBytes: UInt64 = 0
-    /// Counts the parts of the time for which finished jobs are kept.
+    /// A counter that advances several times per retention period of finished jobs.
     var tick: UInt64 = 0
-    /// The timer of the next tick; zero if none runs.
+    /// The timer of the next tick, or zero if there is none.
     var tickTimer: UInt64 = 0
-    /// The timer after which more are forgotten; zero if none runs.
+    /// The timer that continues removing finished jobs, or zero if there is none.
     var dropTimer: UInt64 = 0
 
-    /// About the memory that finished jobs use: each has two rows besides those of its parts.
+    /// The approximate memory of finished jobs. Each has two rows besides those of its parts.
     var finishedMemory: Int { Int(finishedBytes) + Int(finished) * 2 * (RowFootprint.rowOverhead + 48) }
 
     init() {}
@@ -194,10 +193,10 @@ struct JobCounts: Coded, Equatable, Sendable {
     }
 }
 
-/// A finished job among all that are kept.
+/// An entry in the index of finished jobs.
 struct FinishedJob: Coded, Equatable, Sendable {
     var job: UInt64
-    /// The tick when it was finished.
+    /// The tick at which the job finished.
     var tick: UInt64
 
     init(job: UInt64, tick: UInt64) { (self.job, self.tick) = (job, tick) }
@@ -213,7 +212,7 @@ struct FinishedJob: Coded, Equatable, Sendable {
 }
 
 extension JobTimer {
-    /// Reads what follows the timer's code.
+    /// Reads the fields after the timer's code.
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
         case 100:
@@ -225,7 +224,7 @@ extension JobTimer {
         }
     }
 
-    /// Writes the timer's code, 100 to 109, and what follows it.
+    /// Writes the timer's code, 100 to 109, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .claim(let number, let part, let token): writer.form(100, number, part, token)

@@ -7,7 +7,7 @@ extension Keyspace {
 }
 
 extension Coordination {
-    /// Whoever sent this request has never seen the part that it claimed: it is as if it had not been.
+    /// Undoes a claim whose response never reached the client.
     mutating func abandonPart(_ row: RowKey, of request: RequestID) -> Bool {
         let id = JobID(RowKey(bytes: Array(row.bytes.dropLast(8))).lastNumber)
         let number = UInt32(row.lastNumber)
@@ -20,7 +20,7 @@ extension Coordination {
 }
 
 extension Outcome {
-    /// Whether a part was asked for of a job that is finished.
+    /// Whether the command was rejected because the job has finished.
     public var isFinishedJob: Bool {
         if case .refused(.coordination(.job(.finished))) = self { true } else { false }
     }
@@ -33,10 +33,10 @@ extension Refusal {
 // MARK: - Reads
 
 extension Keyspace {
-    /// The job with this id, nil if there is none.
+    /// Returns the job with this id, or nil if there is none.
     public func job(_ id: JobID) -> JobRecord? { coordination.job(id) }
 
-    /// Calls `body` with each result of a job and its part, in the order of the parts.
+    /// Calls `body` with each completed part's number and result, in part order.
     public func forEachResult(of id: JobID, _ body: (_ part: UInt32, _ result: [UInt8]) -> Void) {
         coordination.forEach(RowKey(.jobPart, id.number)) { key, value in
             let part: JobPart = Coordination.decode(value)
@@ -45,7 +45,7 @@ extension Keyspace {
         }
     }
 
-    /// Jobs in the order of their ids, from the one after `cursor` on.
+    /// Returns jobs in id order, starting after `cursor`.
     public func jobs(after cursor: JobID? = nil, limit: Int) -> [JobRecord] {
         var jobs: [JobRecord] = []
         coordination.forEach(RowKey(.job), after: cursor.map { RowKey.job($0) }) { _, value in
@@ -56,7 +56,8 @@ extension Keyspace {
         return jobs
     }
 
-    /// Whether a claim would be answered by something now: by a part, or since there will never be one.
+    /// Returns whether a claim would complete now, either with a part or because the job is finished or
+    /// missing.
     public func hasPart(of id: JobID, for worker: String) -> Bool {
         guard let job = coordination.job(id), job.isRunning else { return true }
         return coordination.hasPart(of: job, for: worker)

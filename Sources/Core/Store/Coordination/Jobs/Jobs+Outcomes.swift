@@ -1,6 +1,6 @@
 package import Primitives
 
-// The binary form of what became of jobs and their parts, for those who ask again.
+// The binary encoding of job outcomes, which are stored for retried requests.
 
 extension JobOutcome: Coded {
     package func encode(into writer: inout ByteWriter) {
@@ -78,7 +78,7 @@ extension ClaimedPart: Coded {
 }
 
 extension JobRefusal: Coded {
-    /// How the command ended, in a word.
+    /// The rejection's category.
     var verdict: Verdict {
         switch self {
         case .notFound, .partNotFound: .notFound

@@ -1,30 +1,30 @@
 import Primitives
 
-// The rows of jobs and the changes that they take. Parts that were never handed out have no row: a number in
-// the job's own says where they begin. So a claim and a result cost a few rows each, whatever the job's size.
+// Job rows and their updates. Parts that were never claimed have no row; the job's row stores the number of
+// the first one. A claim or a result therefore touches only a few rows, whatever the job's size.
 
-/// Somebody's right to do a part, until its time is over.
+/// A worker's time-limited claim on a part.
 struct PartClaim: Equatable, Sendable {
-    /// Greater than all tokens before, of any thing.
+    /// The fencing token. It is greater than all earlier tokens of any resource.
     var token: UInt64
     var worker: String
-    /// Ends it.
+    /// The timer that expires the claim.
     var timer: UInt64
-    /// The request that asked for it.
+    /// The request that made the claim.
     var request: RequestID
 }
 
-/// A part that was handed out at least once.
+/// A part that has been claimed at least once.
 struct JobPart: Equatable, Sendable {
-    /// The first result and the token that it came with.
+    /// The first result and the token that submitted it.
     struct Result: Equatable, Sendable {
         var token: UInt64
         var bytes: [UInt8]
     }
 
-    /// How many attempts have failed.
+    /// The number of failed attempts.
     var failures: UInt32 = 0
-    /// Who works on it, the longest first.
+    /// The active claims, oldest first.
     var claims: [PartClaim] = []
     var result: Result?
 
@@ -36,7 +36,7 @@ struct JobPart: Equatable, Sendable {
 extension RowKey {
     static func job(_ id: JobID) -> RowKey { RowKey(.job, id.number) }
 
-    /// The parts of a job that came back. Whoever waits for a part waits for this to change.
+    /// The prefix of a job's requeued parts. Waiting claims watch this key.
     static func returnedParts(_ id: JobID) -> RowKey { RowKey(.returnedPart, id.number) }
 
     static func part(_ part: UInt32, of id: JobID) -> RowKey {
@@ -47,14 +47,14 @@ extension RowKey {
         RowKey(.partPayload, id.number).followed(by: UInt64(part))
     }
 
-    /// The claims of parts that one worker has for itself, the oldest first.
+    /// The prefix of the index of parts with exactly one claim, oldest first.
     static func soleClaims(_ id: JobID) -> RowKey { RowKey(.soleClaim, id.number) }
 
     fileprivate static func soleClaim(_ claim: PartClaim, on part: UInt32, of id: JobID) -> RowKey {
         soleClaims(id).followed(by: claim.token).followed(by: UInt64(part))
     }
 
-    /// The token in the key of such a claim.
+    /// The token in a key of that index.
     fileprivate var soleToken: UInt64 { bytes.dropLast(8).suffix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 
 }
@@ -66,14 +66,14 @@ extension Coordination {
 
     var jobCounts: JobCounts { value(RowKey(.jobCounts)) ?? JobCounts() }
 
-    /// Stores what is known of all jobs, or nothing if there are none.
+    /// Stores the job counts, or removes their row if they are all zero.
     private mutating func set(_ counts: JobCounts) {
         if counts == JobCounts() { remove(RowKey(.jobCounts)) } else { set(RowKey(.jobCounts), counts) }
     }
 
     private mutating func set(_ job: JobRecord) { set(.job(job.id), job) }
 
-    /// Whoever waits for a part of this job may look again.
+    /// Wakes the claims that wait for a part of this job.
     private mutating func tell(_ id: JobID) { news.append(.changed(.returnedParts(id))) }
 
     private mutating func tell(
@@ -84,9 +84,9 @@ extension Coordination {
                 .part(id, part: part, worker: claim.worker, token: claim.token, from: from, to: to, cause)))
     }
 
-    // MARK: - Beginning
+    // MARK: - Starting
 
-    /// Begins a job that nothing speaks against.
+    /// Starts a job. The caller has already validated it.
     mutating func begin(_ new: NewJob, at time: WallTime) -> JobRecord {
         let id = JobID(nextNumber())
         var range: SplitRange?
@@ -113,8 +113,7 @@ extension Coordination {
 
     // MARK: - Claims
 
-    /// Hands out a part: one that was never tried, else one that came back, else one that another worker has
-    /// had for long.
+    /// Claims a part. It prefers an untried part, then a requeued one, then another worker's straggler.
     mutating func claimPart(
         of job: inout JobRecord, for worker: String, id request: RequestID, at time: WallTime
     ) -> ClaimedPart? {
@@ -161,12 +160,12 @@ extension Coordination {
             deadline: WallTime(milliseconds: time.milliseconds + job.timeout), timeout: job.timeout)
     }
 
-    /// Whether a claim would be given a part now.
+    /// Returns whether a claim would get a part now.
     func hasPart(of job: JobRecord, for worker: String) -> Bool {
         job.open > 0 || straggler(of: job, for: worker) != nil
     }
 
-    /// The oldest claim that has become old, of a part that one other worker has for itself.
+    /// Returns the oldest overdue claim on a part that only one other worker has claimed.
     private func straggler(of job: JobRecord, for worker: String) -> RowKey? {
         var (found, seen): (RowKey?, Int) = (nil, 0)
         forEach(.soleClaims(job.id)) { key, _ in
@@ -178,8 +177,8 @@ extension Coordination {
         return found
     }
 
-    /// Sees to it that claims become old which are too young for a second worker to help. One timer does for
-    /// all of a job: what was claimed before it began is old when it has run out.
+    /// Starts the timer that makes recent claims eligible for a backup worker. One timer serves the whole
+    /// job: when it expires, all claims made before it started are overdue.
     private mutating func awaitStragglers(_ job: inout JobRecord) {
         guard job.isRunning, job.backupTimer == 0 else { return }
         let old = RowKey.soleClaims(job.id).followed(by: job.oldToken).followed(by: .max)
@@ -193,7 +192,7 @@ extension Coordination {
         job.backupTimer = arm(.job(.backup(job.id.number)), milliseconds: job.backupAfter)
     }
 
-    /// Begins the time of a claim anew; returns when it ends.
+    /// Restarts a claim's timeout and returns the new deadline.
     mutating func prolong(
         _ place: Int, on number: UInt32, _ part: inout JobPart, of job: JobRecord, at time: WallTime
     ) -> WallTime {
@@ -205,7 +204,7 @@ extension Coordination {
         return WallTime(milliseconds: time.milliseconds + job.timeout)
     }
 
-    /// A claim ends without a result. If nobody else has the part it is open again.
+    /// Ends a claim without a result. The part is requeued unless it has another claim.
     mutating func endSeat(
         _ place: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ cause: PartCause
     ) {
@@ -217,7 +216,7 @@ extension Coordination {
         if cause == .failed || cause == .timedOut { part.failures += 1 }
         set(.part(number, of: job.id), part)
         tell(claim, on: number, of: job.id, from: before, to: part.state, cause)
-        // Of a job that is finished nothing is handed out any more.
+        // Parts of a finished job are not requeued.
         guard job.isRunning else { return }
         if let other = part.claims.first {
             set(.soleClaim(other, on: number, of: job.id))
@@ -231,9 +230,9 @@ extension Coordination {
         set(job)
     }
 
-    // MARK: - Ends
+    // MARK: - Completion
 
-    /// A part is done. Whoever else has it is told so when it comes.
+    /// Records a part's result. Other claimants find out with their next request.
     mutating func complete(
         _ place: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ kind: ResultKind,
         _ result: [UInt8], at time: WallTime
@@ -258,7 +257,7 @@ extension Coordination {
         if job.done >= job.quorum { finish(&job, .completed, at: time) } else { set(job) }
     }
 
-    /// Ends a job for good. Claims that are left end by themselves, and nothing comes of them.
+    /// Finishes a job. Remaining claims time out without effect.
     mutating func finish(_ job: inout JobRecord, _ standing: JobRecord.Standing, at time: WallTime) {
         disarm(job.backupTimer)
         job.backupTimer = 0
@@ -280,14 +279,14 @@ extension Coordination {
         forgetJobs()
     }
 
-    // MARK: - Forgetting
+    // MARK: - Retention
 
     private mutating func armJobTick() -> UInt64 {
         arm(.job(.tick), milliseconds: Limits.finishedJobMilliseconds / Int64(Limits.finishedJobTicks))
     }
 
-    /// Forgets finished jobs that are too many, too long or too old, a bounded number of rows at once: first
-    /// the job itself, then what belongs to it.
+    /// Removes finished jobs that exceed the count, size or age limit. Each call removes a bounded number of
+    /// rows: first the job's own, then those of its parts.
     mutating func forgetJobs() {
         var left = Limits.sweepCount
         while left > 0 {
@@ -347,7 +346,7 @@ extension Coordination {
 
     // MARK: - Timers
 
-    /// A timer has run out, which is taken out already.
+    /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: JobTimer, at time: WallTime) {
         switch timer {
         case .claim(let number, let place, let token):
@@ -378,7 +377,7 @@ extension Coordination {
         }
     }
 
-    /// After an attempt that failed: ends the job if that was the part's last one, and nobody else tries.
+    /// Fails the job if the part has used all its attempts and no other worker is still trying.
     mutating func giveUp(
         _ job: inout JobRecord, _ number: UInt32, _ part: JobPart, isTimeout: Bool, reason: [UInt8],
         at time: WallTime

@@ -1,21 +1,21 @@
 public import Primitives
 
-// Work whose parts many participants finish together, without anybody who hands it out: each takes a part
-// that is open, and when none is, one that somebody else has had for long (Dean and Ghemawat, MapReduce, OSDI
-// 2004, section 3.6: backup tasks). The first result of a part stays.
+// Jobs: work split into parts that many workers complete without a coordinator. Each worker claims an open
+// part or, if there is none, one that another worker has held for a long time (Dean and Ghemawat, MapReduce,
+// OSDI 2004, section 3.6: backup tasks). The first result of a part wins.
 //
-// Results are bytes here. What they mean is known to whoever shows the job: it says of each what kind of JSON
-// it is, and the state refuses what the job's combination can't take.
+// The store treats results as bytes. The API layer interprets them and tags each with its JSON type, and the
+// state machine rejects types that the job's combination does not accept.
 
-/// The name of a job, unique in the store and never given twice.
+/// A job's id. It is unique in the store and never reused.
 public struct JobID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The number behind it.
+    /// The numeric value.
     public let number: UInt64
 
-    /// Makes it of its number.
+    /// Creates an id from its number.
     public init(_ number: UInt64) { self.number = number }
 
-    /// Reads what ``description`` gives; nil for any other text.
+    /// Parses the format of ``description``. Returns nil for any other text.
     public init?(_ text: some StringProtocol) {
         guard text.hasPrefix("j-"), let number = UInt64(text.dropFirst(2)) else { return nil }
         self.init(number)
@@ -25,31 +25,31 @@ public struct JobID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// `j-` and the number.
     public var description: String { "j-\(number)" }
 
-    /// Orders by age: the older one is less.
+    /// Orders older jobs first.
     public static func < (a: JobID, b: JobID) -> Bool { a.number < b.number }
 }
 
-/// Whole numbers that are parted into pieces of equal size; the last one may be smaller.
+/// A range of integers split into chunks of equal size. The last chunk may be smaller.
 public struct SplitRange: Sendable, Equatable {
-    /// The first number.
+    /// The inclusive lower bound.
     public let lower: Int64
-    /// What comes after the last number.
+    /// The exclusive upper bound.
     public let upper: Int64
-    /// How many numbers a piece has.
+    /// The number of integers per chunk.
     public let size: UInt64
 
-    /// Makes a range of at least one number, in pieces of at least one; nil for any other.
+    /// Creates a range. Returns nil if it is empty or `size` is zero.
     public init?(from lower: Int64, to upper: Int64, size: UInt64) {
         guard lower < upper, size > 0 else { return nil }
         (self.lower, self.upper, self.size) = (lower, upper, size)
     }
 
-    /// How many pieces there are.
+    /// The number of chunks.
     public var count: UInt64 { (length - 1) / size + 1 }
 
     private var length: UInt64 { UInt64(bitPattern: upper &- lower) }
 
-    /// The piece at this place, of which there has to be one: its first number and what comes after its last.
+    /// Returns the half-open bounds of the chunk at `index`, which must exist.
     public func piece(_ place: UInt32) -> (lower: Int64, upper: Int64) {
         let start = UInt64(place) * size
         return (
@@ -58,35 +58,35 @@ public struct SplitRange: Sendable, Equatable {
     }
 }
 
-/// How the results of a job's parts become one.
+/// The function that combines the results of a job's parts.
 public enum Combination: UInt8, Sendable, CaseIterable {
     /// The sum of numbers.
     case sum = 1
-    /// The least number.
+    /// The smallest number.
     case min = 2
     /// The greatest number.
     case max = 3
-    /// How many results are not null.
+    /// The number of non-null results.
     case count = 4
-    /// Arrays, or texts, one behind the other in the order of the parts.
+    /// The concatenation of arrays or strings, in part order.
     case concat = 5
-    /// The members of objects; a later part's member replaces that of an earlier one.
+    /// The union of objects. A later part's member replaces an earlier one's.
     case merge = 6
-    /// The value that most parts have; of several the one of the lowest part.
+    /// The most frequent value. The lowest part number breaks ties.
     case vote = 7
-    /// A list with a place for each part.
+    /// A list with one element per part.
     case none = 8
 
-    /// What it is called in requests.
+    /// The name used in requests.
     public var name: String { "\(self)" }
 
-    /// The combination that is called so.
+    /// Looks up a combination by name.
     public init?(name: String) {
         guard let found = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = found
     }
 
-    /// Whether a result of this kind can be combined with those before, whose kind was `first`.
+    /// Returns whether a result of this kind can be combined with earlier results of kind `first`.
     func takes(_ kind: ResultKind, after first: ResultKind?) -> Bool {
         switch self {
         case .sum, .min, .max: kind == .number
@@ -97,9 +97,9 @@ public enum Combination: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// What kind of JSON a result is.
+/// The JSON type of a result.
 public enum ResultKind: UInt8, CaseIterable, Sendable {
-    /// A number that can be calculated with.
+    /// A number that is usable in arithmetic.
     case number = 1
     /// A string.
     case text = 2
@@ -107,20 +107,20 @@ public enum ResultKind: UInt8, CaseIterable, Sendable {
     case array = 3
     /// An object.
     case object = 4
-    /// Null, a truth value, or a number beyond all measure.
+    /// Null, a Boolean, or a number that is out of range.
     case other = 5
 }
 
-/// A job to be begun.
+/// The parameters of a job to start.
 public struct NewJob: Sendable, Equatable {
-    /// What there is to do.
+    /// The definition of a job's parts.
     public enum Parts: Sendable, Equatable {
-        /// The pieces of a range.
+        /// One part per chunk of a range.
         case range(SplitRange)
-        /// Each as it was sent.
+        /// One part per payload.
         case list([[UInt8]])
 
-        /// How many there are.
+        /// The number of parts.
         public var count: Int {
             switch self {
             case .range(let range): Int(clamping: range.count)
@@ -129,51 +129,51 @@ public struct NewJob: Sendable, Equatable {
         }
     }
 
-    /// What there is to do; 1 to ``Limits/jobParts``.
+    /// The parts: 1 to ``Limits/jobParts``.
     public var parts: Parts
-    /// How the results become one.
+    /// The function that combines the results.
     public var combination = Combination.none
-    /// So many parts have to be done.
+    /// The number of parts that must complete.
     public var quorum: UInt32
-    /// For how long a claim lasts without a sign of life, in milliseconds.
+    /// How long a claim lasts without a heartbeat, in milliseconds.
     public var timeout: Int64 = 30_000
-    /// When no part is open any more, one that somebody has had for so long is given to a second worker, in
-    /// milliseconds.
+    /// When no part is open, a part that has been claimed for this many milliseconds is given to a second
+    /// worker.
     public var backupAfter: Int64 = 10_000
-    /// After so many attempts of one part that failed the job is given up.
+    /// The job fails after this many failed attempts of one part.
     public var maximumAttempts: UInt32 = 3
 
-    /// Makes a job that is done when all its parts are.
+    /// Creates a job that requires all its parts to complete.
     public init(_ parts: Parts) {
         self.parts = parts
         quorum = UInt32(clamping: parts.count)
     }
 }
 
-/// Why a job was given up.
+/// The reason that a job failed.
 public struct JobFailure: Sendable, Equatable {
-    /// The part that could not be done.
+    /// The part that failed.
     public let part: UInt32
-    /// Whether the time of its last attempt was over; else its worker said that it failed.
+    /// True if the last attempt timed out, false if its worker reported a failure.
     public let isTimeout: Bool
-    /// What that one said.
+    /// The reason that the worker gave.
     public let reason: [UInt8]
 }
 
-/// A job as it stands in the state; its parts and their results have rows of their own.
+/// The stored state of a job. Its parts and their results have their own rows.
 public struct JobRecord: Sendable, Equatable {
-    /// How it stands with a job.
+    /// The status of a job.
     public enum Standing: Sendable, Equatable {
-        /// Parts are to be done.
+        /// The job still needs results.
         case running
-        /// As many parts were done as had to be.
+        /// The required number of parts completed.
         case completed
-        /// A part could not be done.
+        /// A part failed permanently.
         case failed(JobFailure)
-        /// It was called off.
+        /// The job was cancelled.
         case cancelled
 
-        /// What it is called in answers.
+        /// The name used in responses.
         public var name: String {
             switch self {
             case .running: "running"
@@ -185,151 +185,151 @@ public struct JobRecord: Sendable, Equatable {
     }
 
     package let id: JobID
-    /// What was parted; nil if the parts were listed.
+    /// The range that was split, or nil if the parts were given as a list.
     public let range: SplitRange?
-    /// How many parts it has.
+    /// The number of parts.
     public let count: UInt32
-    /// How the results become one.
+    /// The function that combines the results.
     public let combination: Combination
-    /// So many parts have to be done.
+    /// The number of parts that must complete.
     public let quorum: UInt32
-    /// For how long a claim lasts without a sign of life, in milliseconds.
+    /// How long a claim lasts without a heartbeat, in milliseconds.
     public let timeout: Int64
-    /// After so long a part may be given to a second worker, in milliseconds.
+    /// The number of milliseconds after which a part may be given to a second worker.
     public let backupAfter: Int64
-    /// After so many attempts of one part that failed the job is given up.
+    /// The job fails after this many failed attempts of one part.
     public let maximumAttempts: UInt32
-    /// The log's time when it was begun.
+    /// The log time at which the job started.
     public let createdAt: WallTime
-    /// How it stands.
+    /// The job's status.
     public internal(set) var standing = Standing.running
-    /// The log's time when it was finished.
+    /// The log time at which the job finished.
     public internal(set) var finishedAt: WallTime?
-    /// How many parts are done.
+    /// The number of completed parts.
     public internal(set) var done: UInt32 = 0
 
-    /// The first part that was never handed out, and all after it.
+    /// This part and all later ones have never been claimed.
     var next: UInt32 = 0
-    /// How many of those before that came back and are open again.
+    /// The number of earlier parts that were requeued.
     var returned: UInt32 = 0
-    /// What parts and results have, and something for each part.
+    /// The size of the payloads and results, plus a fixed overhead per part.
     var byteCount: UInt64 = 0
-    /// What the first result was.
+    /// The JSON type of the first result.
     var firstKind: ResultKind?
-    /// Runs while a claim is too young for a second worker to help; zero if none does.
+    /// The timer that runs while some claim is too recent for a backup worker, or zero if there is none.
     var backupTimer: UInt64 = 0
-    /// When that timer has run out, all claims with tokens up to this one are old.
+    /// When that timer expires, all claims with tokens up to this one become overdue.
     var backupMark: UInt64 = 0
-    /// All claims with tokens up to this one are old.
+    /// All claims with tokens up to this one are overdue and eligible for a backup worker.
     var oldToken: UInt64 = 0
 
-    /// How many parts can be claimed.
+    /// The number of parts that can be claimed.
     public var open: UInt32 { count - next + returned }
-    /// How many parts somebody works on.
+    /// The number of parts that are currently claimed.
     public var claimed: UInt32 { next - returned - done }
-    /// Whether parts are to be done.
+    /// Whether the job still needs results.
     public var isRunning: Bool { standing == .running }
 }
 
-/// What became of a job or a part.
+/// The result of a job command.
 public enum JobOutcome: Sendable, Equatable {
-    /// There is a job, with so many parts.
+    /// The job was started.
     case begun(JobID, parts: UInt32)
-    /// This part was handed out; nil: none is open, and nobody has had one for long.
+    /// The claimed part, or nil if no part is open or overdue.
     case claimed(ClaimedPart?)
-    /// The claim lasts until then, by the log's clock.
+    /// The claim was extended until `deadline`, in log time.
     case kept(JobID, part: UInt32, deadline: WallTime)
-    /// The part is done, by who holds this token.
+    /// The part was completed with the caller's result.
     case done(JobID, part: UInt32)
-    /// The part is tried again so many times; zero: the job was given up.
+    /// The attempt failed. If `attemptsLeft` is zero, the job has failed.
     case failed(JobID, part: UInt32, attemptsLeft: UInt32)
-    /// It was given back.
+    /// The claim was released.
     case released(JobID, part: UInt32)
-    /// The job was called off.
+    /// The job was cancelled.
     case cancelled(JobID)
 }
 
-/// A part as it is handed out.
+/// A part as it is returned to the worker that claimed it.
 public struct ClaimedPart: Sendable, Equatable {
-    /// What is to be done.
+    /// The input of a part.
     public enum Work: Sendable, Equatable {
-        /// Numbers from one on, and before another one.
+        /// A half-open range of integers.
         case range(from: Int64, to: Int64)
-        /// What was sent.
+        /// The payload that was submitted with the job.
         case payload([UInt8])
     }
 
     package let job: JobID
-    /// The part's place in it, from 0.
+    /// The part's zero-based index in the job.
     public let part: UInt32
-    /// What is to be done.
+    /// The part's input.
     public let work: Work
-    /// What entitles its holder to it.
+    /// The claim's fencing token.
     public let token: UInt64
-    /// How many attempts have failed.
+    /// The number of failed attempts.
     public let failures: UInt32
-    /// After so many the job is given up.
+    /// The job fails after this many failed attempts.
     public let maximumAttempts: UInt32
-    /// Whether somebody else works on it, too.
+    /// Whether another worker has also claimed the part.
     public let isBackup: Bool
-    /// When the claim ends by the log's clock, unless it is prolonged.
+    /// The log time at which the claim expires unless it is extended.
     public let deadline: WallTime
-    /// For how long it lasts after each sign of life, in milliseconds.
+    /// How long the claim lasts after each heartbeat, in milliseconds.
     public let timeout: Int64
 }
 
-/// Why nothing was changed about jobs.
+/// The reason that a job command was rejected.
 public enum JobRefusal: Sendable, Equatable {
-    /// There is no job with this id, or not any more.
+    /// The job does not exist, or is no longer retained.
     case notFound(JobID)
     /// The job has no such part.
     case partNotFound(JobID, part: UInt32, of: UInt32)
-    /// The part is not claimed, or not with this token.
+    /// The token does not match any claim on the part.
     case notHolder(JobID, part: UInt32, token: UInt64)
-    /// Somebody else was first: that result stays.
+    /// Another worker completed the part first, and its result is kept.
     case partDone(JobID, part: UInt32)
     /// The job is completed, failed or cancelled.
     case finished(JobID, String)
-    /// The job's combination can't take such a result.
+    /// The job's combination does not accept this type of result.
     case unsuited(JobID, part: UInt32, Combination, ResultKind)
-    /// The job would hold more bytes than it may.
+    /// The job would exceed its size limit.
     case tooLong(JobID, Int)
-    /// So many jobs run, as many as may.
+    /// The maximum number of jobs is already running.
     case tooMany(Int)
 }
 
-/// What happens to jobs when a timer has run out.
+/// The target of a job timer.
 enum JobTimer: Equatable, Sendable {
-    /// The time of a claim is over.
+    /// A claim times out.
     case claim(UInt64, part: UInt32, token: UInt64)
-    /// Claims of a job have become old.
+    /// A job's claims become eligible for backup workers.
     case backup(UInt64)
-    /// A part of the time for which finished jobs are kept has passed.
+    /// One tick of the retention period of finished jobs has passed.
     case tick
-    /// There was more to forget than one command does.
+    /// Continues removing finished jobs where the previous command stopped.
     case drop
 }
 
 extension Limits {
-    /// No job has more parts.
+    /// The maximum number of parts of a job.
     public static let jobParts = 10_000
-    /// The parts of a job are no longer than this together, in bytes.
+    /// The maximum total size of a job's payloads in bytes.
     public static let jobPayloadBytes = 1 << 20
-    /// No result of a part is longer than this, in bytes.
+    /// The maximum size of one part's result in bytes.
     public static let partResultBytes = 128 << 10
-    /// Parts and results of a job are no longer than this together, in bytes, 128 counted for each part:
-    /// whoever looks at a job combines all of them.
+    /// The maximum total size of a job's payloads and results in bytes, including 128 per part. It is limited
+    /// because reading a job combines all its results.
     public static let jobBytes = 8 << 20
-    /// What every part counts for, in bytes, whatever it says.
+    /// The fixed number of bytes counted for each part.
     static let jobPartOverhead = 128
-    /// So many jobs may run at a time.
+    /// The maximum number of concurrently running jobs.
     public static let runningJobs = 10_000
-    /// So many finished jobs are kept, the newest.
+    /// The maximum number of finished jobs to retain. The newest are kept.
     public static let finishedJobs = 10_000
-    /// They hold no more bytes than about this, counted as in ``jobBytes``, else the oldest are forgotten:
-    /// 128 MiB.
+    /// The approximate maximum size of finished jobs, counted as for ``jobBytes``: 128 MiB. The oldest are
+    /// removed first.
     public static let finishedJobBytes = 128 << 20
-    /// For so long finished jobs are kept at least, in milliseconds, and at most an eighth longer.
+    /// The retention time of finished jobs in milliseconds. They may be kept up to an eighth longer.
     public static let finishedJobMilliseconds: Int64 = 3_600_000
     static let finishedJobTicks: UInt64 = 8
 }

@@ -1,15 +1,16 @@
 import Primitives
 
-// The keys under a lease. Each has a row, by which the lease finds it. A deletion of very many keys leaves
-// their rows to a sweep, a few with each command: so a row counts only while its key names the same lease.
+// Keys attached to leases. Each has an index row by which its lease finds it. A very large deletion leaves
+// those rows to an incremental sweep, so a row is valid only while its key still names the same lease.
 
 extension Limits {
-    /// A deleted range with more keys under leases leaves their rows to a sweep. States depend on it.
+    /// A range deletion with more leased keys than this leaves their index rows to a sweep. The replicated
+    /// state depends on this value.
     static let detachedAtOnce = 1_024
 }
 
 extension Keyspace {
-    /// The keys that end with a lease, in their order.
+    /// Returns the keys attached to a lease, in key order.
     public func keys(ofLease id: String, limit: Int = .max) -> [[UInt8]] {
         var keys: [[UInt8]] = []
         forEachKey(ofLease: id) { row in
@@ -21,12 +22,13 @@ extension Keyspace {
         return keys
     }
 
-    /// Calls `body` with the current version of each key under a lease, in their order, until it says false.
+    /// Calls `body` in key order with the current version of each key attached to a lease, until it returns
+    /// false.
     func forEachKey(ofLease id: String, _ body: (Row) -> Bool) {
         unsafe forEachVersion(ofLease: id) { unsafe body(Row($0)) }
     }
 
-    /// The same with versions that are lent: they live as long as they are current.
+    /// Like `forEachKey`, but with unretained records, which are valid only while they are current.
     private func forEachVersion(ofLease id: String, _ body: (Unmanaged<Record>) -> Bool) {
         var cursor = unsafe SortedMap<ByKey>.Cursor(current)
         coordination.forEachRecord(RowKey(.leasedKey, id)) { row in
@@ -45,20 +47,22 @@ extension Keyspace {
     private static func parts(
         ofRow row: UnsafeRawBufferPointer
     ) -> (lease: UnsafeRawBufferPointer, key: UnsafeRawBufferPointer) {
-        guard let end = unsafe row.firstIndex(of: 0) else { preconditionFailure("a row without a lease") }
+        guard let end = unsafe row.firstIndex(of: 0) else {
+            preconditionFailure("a leased-key row has no lease id")
+        }
         return unsafe (.init(rebasing: row[1..<end]), .init(rebasing: row[(end + 1)...]))
     }
 
-    // MARK: Keys that leave their leases
+    // MARK: Detaching keys
 
-    /// A key is not under this lease any more.
+    /// Detaches a key from a lease.
     mutating func detach(_ key: UnsafeRawBufferPointer, fromLease id: UnsafeRawBufferPointer) {
         let id = unsafe String(decoding: id, as: UTF8.self)
         unsafe coordination.remove(RowKey(.leasedKey, id, key))
         endIfUnused(id)
     }
 
-    /// Keys were deleted together, of which so many were under leases.
+    /// Detaches the keys of a range deletion. `leased` is the number of them that had a lease.
     mutating func detach(_ deleted: [DeletedRecords], leased: Int) {
         guard leased <= Limits.detachedAtOnce || agreedLevel < .sweptLeases else {
             _ = coordination.arm(.sweep(after: RowKey(.leasedKey)), milliseconds: 1)
@@ -69,7 +73,7 @@ extension Keyspace {
         }
     }
 
-    /// Takes out the next few rows that deleted keys have left behind.
+    /// Removes the next batch of stale index rows that deleted keys left behind.
     mutating func sweepLeasedKeys(after last: RowKey) {
         var rows: [RowKey] = []
         coordination.forEach(RowKey(.leasedKey), after: last) { row, _ in
@@ -89,9 +93,9 @@ extension Keyspace {
         }
     }
 
-    // MARK: Leases that end
+    // MARK: Ending leases
 
-    /// The current version of a key whose lease has ended; it is lent.
+    /// The current version, unretained, of a key whose lease has ended.
     @unsafe private struct Ending {
         let version: Unmanaged<Record>
         let end: LeaseTerms.End
@@ -99,8 +103,8 @@ extension Keyspace {
         var place: Place { unsafe SortedMap<ByKey>.place(version.toOpaque()) }
     }
 
-    /// Deletes or releases the keys of leases that have ended, at one revision and in the order of the keys.
-    /// Answers how many there were.
+    /// Deletes or detaches the keys of ended leases, at one revision and in key order. Returns the number of
+    /// keys.
     mutating func endKeys(of leases: [Lease]) -> Int {
         var endings: [Ending] = unsafe []
         var rows: [DeletedRecords] = []
@@ -129,7 +133,7 @@ extension Keyspace {
         return count
     }
 
-    /// Deletes some of `count` keys that end together.
+    /// Deletes one batch of the `count` keys whose leases ended together.
     private mutating func delete(_ versions: [Unmanaged<Record>], of count: Int) {
         unsafe current.removeAll(versions)
         let records = unsafe DeletedRecords(versions, endedWithLeases: true)
@@ -137,7 +141,7 @@ extension Keyspace {
         remember(deleted: [records], count: count)
     }
 
-    /// Writes some of `count` keys that end together once more, under no lease.
+    /// Rewrites, without a lease, one batch of the `count` keys whose leases ended together.
     private mutating func release(_ versions: [Unmanaged<Record>], of count: Int) {
         let records = unsafe DeletedRecords(versions)
         var successors: [Row] = []

@@ -1,9 +1,9 @@
 import Primitives
 
-// Keys that are put under leases, by themselves or by a step of a transaction.
+// Puts with a lease, both standalone and in transactions.
 
 extension Keyspace {
-    /// Why a key can't be put under this lease; nil if it can.
+    /// Returns the reason that a key cannot be attached to this lease, or nil if it can.
     func refusal(of choice: LeaseChoice) -> StepRefusal? {
         switch choice {
         case .existing(let id) where lease(id) == nil: .leaseNotFound(id)
@@ -12,8 +12,8 @@ extension Keyspace {
         }
     }
 
-    /// The id of the lease that a key is put under, which is made if it is one of its own; nil if there is
-    /// none. Nothing speaks against it.
+    /// Returns the id of the lease to attach a key to, or nil for none. Creates the lease if it is a
+    /// dedicated one. The caller has already validated the choice.
     mutating func leaseID(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer) -> String? {
         switch choice {
         case .existing(let id): id
@@ -22,9 +22,9 @@ extension Keyspace {
         }
     }
 
-    /// The same steps with the ids of the leases that keys are put under. Leases of their own are made, in
-    /// the order of the steps, and every lease is told its keys at once: so one does not end when a step
-    /// takes its last key from it while another step is to put one under it.
+    /// Returns the steps with their lease choices resolved to ids. Dedicated leases are created in step
+    /// order. All keys are attached up front, so that a lease does not end when one step removes its last key
+    /// before another step attaches a new one.
     mutating func settleLeases(of steps: [Transaction.Step]) -> [Transaction.Step] {
         var settled = steps
         for (place, step) in steps.enumerated() {

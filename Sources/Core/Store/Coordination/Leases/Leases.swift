@@ -1,31 +1,30 @@
 public import Primitives
 
 // Leases (Gray and Cheriton, "Leases: an efficient fault-tolerant mechanism for distributed file cache
-// consistency", 1989): a right that ends by itself unless it is renewed. Keys and holds that were put under a
-// lease end with it, all at one revision.
+// consistency", 1989) expire unless they are renewed. The keys and holds attached to a lease end with it, all
+// at one revision.
 
-/// What is asked for with a new lease.
+/// The parameters of a lease.
 public struct LeaseTerms: Sendable, Equatable {
-    /// What becomes of the keys under a lease when it ends.
+    /// The action taken on a lease's keys when the lease expires or is revoked.
     public enum End: UInt8, Sendable {
-        /// They are deleted.
+        /// The keys are deleted.
         case delete = 1
-        /// They stay, and belong to no lease.
+        /// The keys are kept and detached from the lease.
         case release = 2
     }
 
-    /// The id; nil to be given one.
+    /// The lease id, or nil to generate one.
     public var id: String?
-    /// How long it lasts without being renewed, in milliseconds.
+    /// How long the lease lasts without renewal, in milliseconds.
     public var timeToLive: Int64
-    /// What becomes of its keys.
+    /// The action taken on the keys when the lease ends.
     public var end: End
-    /// For how long a lock that was held under it is not given to others after it has expired, in
-    /// milliseconds.
+    /// After the lease expires, its locks cannot be acquired for this many milliseconds.
     public var lockDelay: Int64
-    /// What the client calls it.
+    /// A label chosen by the client.
     public var name: String
-    /// What the client wants to be remembered with it.
+    /// Opaque client metadata.
     public var meta: String
 
     package init(
@@ -41,29 +40,29 @@ public struct LeaseTerms: Sendable, Equatable {
     }
 }
 
-/// A lease as it stands in the state.
+/// The stored state of a lease.
 public struct Lease: Sendable, Equatable {
-    /// Under what it is known.
+    /// The lease's id.
     public internal(set) var id: String
-    /// What it was granted for; the time to live is that of the last renewal.
+    /// The lease's parameters. The time to live is that of the last renewal.
     public internal(set) var terms: LeaseTerms
-    /// The number of its running timer; another one after each renewal.
+    /// The number of the lease's timer. It changes with each renewal.
     public internal(set) var timer: UInt64
-    /// The store's revision when it was granted.
+    /// The store's revision when the lease was granted.
     public internal(set) var grantedRevision: Revision
-    /// The log's time when it was granted.
+    /// The log time at which the lease was granted.
     public internal(set) var grantedAt: WallTime
-    /// Whether it was made for one key or hold, and ends with that.
+    /// Whether the lease was created implicitly for one key or hold, and ends with it.
     public internal(set) var isPrivate: Bool
 }
 
-/// What became of a lease.
+/// The result of a lease command.
 public enum LeaseOutcome: Sendable, Equatable {
-    /// It was granted.
+    /// The lease was granted.
     case granted(Lease)
-    /// Its time began anew.
+    /// The lease was renewed.
     case renewed(Lease)
-    /// It has ended, and with it so many keys and holds, at this revision.
+    /// The lease was revoked at this revision, with this many keys and holds.
     case revoked(keys: Int, holds: Int, revision: Revision)
 }
 
@@ -85,20 +84,20 @@ extension Lease: Coded {
 // MARK: - State machine
 
 extension Keyspace {
-    /// Whether coordination may hold more rows.
+    /// Whether the coordination state is below its row and size limits.
     var hasRoom: Bool {
         coordination.count < Limits.coordinationRows && coordination.byteCount < Limits.coordinationBytes
     }
 
-    /// The lease with this id, nil if there is none.
+    /// Returns the lease with this id, or nil if there is none.
     public func lease(_ id: String) -> Lease? { coordination.value(RowKey(.lease, id)) }
 
-    /// Leases in the order of their ids, from the one after `cursor` on.
+    /// Returns leases in id order, starting after `cursor`.
     public func leases(after cursor: String? = nil, limit: Int) -> [Lease] {
         coordination.things(.lease, after: cursor, limit: limit)
     }
 
-    /// The rows of what is held under a lease.
+    /// Returns the row keys of the holds attached to a lease.
     func holds(ofLease id: String, limit: Int = .max) -> [RowKey] {
         let prefix = RowKey(.leasedHold, id)
         return coordination.keys(prefix, limit: limit).map {
@@ -106,11 +105,11 @@ extension Keyspace {
         }
     }
 
-    /// Makes a lease. The caller has seen to it that there is none with its id.
+    /// Creates a lease. The caller has checked that its id is unused.
     mutating func grantLease(_ terms: LeaseTerms, isPrivate: Bool) -> Lease {
         var id = terms.id
         while id == nil {
-            // A client may have chosen a name like ours.
+            // A client may have chosen an id that looks like a generated one.
             let made = "l-" + String(coordination.nextNumber(), radix: 36)
             if !coordination.has(RowKey(.lease, made)) { id = made }
         }
@@ -123,14 +122,14 @@ extension Keyspace {
         return lease
     }
 
-    /// Begins a lease's time anew, with another time to live if one is given; nil if there is no such lease.
+    /// Restarts a lease's timer, optionally with a new time to live. Returns nil if the lease does not exist.
     mutating func renewLease(_ id: String, timeToLive: Int64? = nil) -> Lease? {
         guard var lease = lease(id) else { return nil }
         if isPlanted(.renewalKeepsTimer) { lease.timer = 0 }
         coordination.disarm(lease.timer)
         if let timeToLive, timeToLive != lease.terms.timeToLive {
             lease.terms.timeToLive = timeToLive
-            // Whoever renews it for a connection looks again.
+            // Notify any keep-alive connection that the time to live has changed.
             coordination.news.append(.changed(RowKey(.lease, id)))
         }
         lease.timer = coordination.arm(.lease(id), milliseconds: lease.terms.timeToLive)
@@ -138,7 +137,7 @@ extension Keyspace {
         return lease
     }
 
-    /// Ends leases, with their keys at one revision and their holds. Ids that are not known are passed over.
+    /// Ends leases together with their holds and, at one revision, their keys. Unknown ids are ignored.
     mutating func endLeases(_ ids: [String], haveExpired: Bool = false) -> (keys: Int, holds: Int) {
         var ended: [Lease] = []
         var holdCount = 0
@@ -160,7 +159,7 @@ extension Keyspace {
         return (endKeys(of: ended), holdCount)
     }
 
-    /// A private lease ends with the last of what is under it.
+    /// Ends a private lease once nothing is attached to it.
     mutating func endIfUnused(_ id: String) {
         guard let lease = lease(id), lease.isPrivate, coordination.first(RowKey(.leasedKey, id)) == nil,
             coordination.first(RowKey(.leasedHold, id)) == nil
@@ -173,13 +172,13 @@ extension Keyspace {
 }
 
 extension Coordination {
-    /// Puts a thing under a lease, whose id must be known.
+    /// Attaches a hold to a lease, which must exist.
     mutating func hold(_ row: RowKey, under id: String) { set(RowKey(.leasedHold, id, row.bytes)) }
 
-    /// A thing is not under a lease any more, because it was given back.
+    /// Detaches a released hold from its lease.
     mutating func letGo(_ row: RowKey, of id: String) { remove(RowKey(.leasedHold, id, row.bytes)) }
 
-    /// A thing ends since the lease has ended under which it was held; its row is still there.
+    /// Ends a hold because its lease has ended. The hold's row still exists.
     mutating func endHold(_ row: RowKey, delay: Int64, at time: WallTime) {
         switch row.kind {
         case .barrierMember: endBarrierHold(row)
@@ -187,12 +186,12 @@ extension Coordination {
         case .worker: endWorker(row, at: time)
         case .participant: endParticipant(row)
         case .groupMember: endMember(row)
-        default: preconditionFailure("no hold: \(row)")
+        default: preconditionFailure("the row is not a hold under a lease: \(row)")
         }
     }
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension LeaseTerms: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {

@@ -1,45 +1,45 @@
 public import Primitives
 
-// Time in the replicated state. No replica may decide by its own clock that something is over, or replicas
-// would differ; and the leader's wall clock, which commands carry, may be set. So whatever lasts for a while
-// is a timer: a row with a duration. The leader measures it with its monotonic clock and, when it has run
-// out, proposes that it fires, naming its number and its own term. Whatever prolongs a timer gives it a new
-// number, so that a firing under way hits nothing, and what a deposed leader proposed is of another term.
+// Time in the replicated state. Replicas would diverge if each used its own clock for expiry, and the
+// leader's wall clock, which commands carry, can jump. Every timeout is therefore a timer: a row with a
+// duration. The leader measures it on its monotonic clock and, on expiry, proposes a command with the timer's
+// number and its own term. Extending a timer gives it a new number, so an in-flight expiry has no effect. A
+// deposed leader's proposal is ignored because its term differs.
 
-/// What happens when a timer has run out.
+/// The action to take when a timer expires.
 enum TimerTarget: Equatable, Sendable {
     /// The lease with this id expires.
     case lease(String)
-    /// The rows of leased keys after this one are looked through for those that were left behind.
+    /// Continues the sweep for stale leased-key rows after this one.
     case sweep(after: RowKey)
-    /// The time of the waiter in this row is up.
+    /// The lock waiter in this row times out.
     case seatWait(RowKey)
-    /// The delay is over after which the thing with this row is given to others.
+    /// The lock delay of the lock in this row ends.
     case seatDelay(RowKey)
-    /// An hour of remembering outcomes is over.
+    /// One hour of the outcome retention period has passed.
     case outcomes
-    /// Something about a queue is due.
+    /// A queue timer.
     case queue(QueueTimer)
-    /// Something about a barrier is due.
+    /// A barrier timer.
     case barrier(BarrierTimer)
-    /// Something about tasks is due.
+    /// A task timer.
     case task(TaskTimer)
     /// A schedule may be due.
     case schedules
-    /// Something about jobs is due.
+    /// A job timer.
     case job(JobTimer)
-    /// The time of the logged message with this number is over, in this inbox.
+    /// The logged message with this number expires from this inbox.
     case message(UInt64, inbox: String)
-    /// The time is over in which the member of a group with this row had to give up partitions.
+    /// The group member in this row did not release its revoked partitions in time.
     case revocation(RowKey)
 }
 
 /// A running timer.
 struct TimerRow: Coded, Equatable, Sendable {
     var target: TimerTarget
-    /// For how long it runs, in milliseconds, from when it was armed.
+    /// The full duration in milliseconds.
     var duration: Int64
-    /// How much of that is left, as far as it was recorded.
+    /// The last recorded remaining time in milliseconds.
     var remaining: Int64
 
     init(target: TimerTarget, duration: Int64) {
@@ -89,21 +89,21 @@ struct TimerRow: Coded, Equatable, Sendable {
     }
 }
 
-/// What the leader says about timers. Clients have no way to say it.
+/// A timer command. Only the leader can propose one.
 public enum TimerCommand: Sendable, Equatable {
-    /// These timers have run out by the clock of the leader of this term.
+    /// These timers have expired on the clock of this term's leader.
     case fire(term: Term, [UInt64])
-    /// So much of these timers is left, in milliseconds: a later leader goes on from there.
+    /// Records the remaining time of these timers, so that a later leader can resume them.
     case elapsed(term: Term, [TimeLeft])
-    /// The log's time is ahead of the clock of the leader of this term, which shows this. Only where all
-    /// members read ``FormatLevel/timeTurnsBack``.
+    /// Sets the log time back to the clock of this term's leader. Requires ``FormatLevel/timeTurnsBack`` on
+    /// all members.
     case turnBack(term: Term, to: WallTime)
 
-    /// How much of a timer is left.
+    /// The remaining time of one timer.
     public struct TimeLeft: Sendable, Equatable {
-        /// The timer.
+        /// The timer's number.
         public var number: UInt64
-        /// In milliseconds.
+        /// The remaining time in milliseconds.
         public var milliseconds: Int64
         package init(number: UInt64, milliseconds: Int64) {
             self.number = number
@@ -111,12 +111,12 @@ public enum TimerCommand: Sendable, Equatable {
         }
     }
 
-    /// No command names more timers.
+    /// The maximum number of timers in one command.
     public static let mostTimers = 4_096
 }
 
 extension Coordination {
-    /// Starts a timer of `milliseconds`; its number stands for it from now on.
+    /// Starts a timer and returns the number that identifies it.
     mutating func arm(_ target: TimerTarget, milliseconds: Int64) -> UInt64 {
         let number = nextNumber()
         set(RowKey(.timer, number), TimerRow(target: target, duration: milliseconds))
@@ -124,13 +124,13 @@ extension Coordination {
         return number
     }
 
-    /// Ends a timer, if it still runs.
+    /// Stops a timer if it is still running.
     mutating func disarm(_ number: UInt64) {
         guard remove(RowKey(.timer, number)) else { return }
         news.append(.disarmed(number))
     }
 
-    /// Takes out a timer that has run out; nil if it does not run any more.
+    /// Removes an expired timer and returns its target, or nil if it was already stopped.
     mutating func takeFired(_ number: UInt64) -> TimerTarget? {
         let key = RowKey(.timer, number)
         guard let timer = value(key, as: TimerRow.self) else { return nil }
@@ -139,7 +139,7 @@ extension Coordination {
         return timer.target
     }
 
-    /// Notes how much is left of timers that still run. It never grows.
+    /// Records the remaining time of running timers. It never increases.
     mutating func note(_ left: [TimerCommand.TimeLeft]) {
         for left in left {
             let key = RowKey(.timer, left.number)
@@ -149,10 +149,10 @@ extension Coordination {
         }
     }
 
-    /// How many timers run.
+    /// The number of running timers.
     public var timerCount: Int { count(RowKey(.timer)) }
 
-    /// Every timer that may stand for a time of day, and that time.
+    /// Calls `body` for each timer that may have a wall-clock deadline, with that deadline.
     public func forEachDate(_ body: (_ timer: UInt64, _ time: WallTime) -> Void) {
         forEach(RowKey(.timer)) { key, value in
             let timer: TimerRow = Self.decode(value)
@@ -167,7 +167,7 @@ extension Coordination {
         }
     }
 
-    /// Every running timer, with how long it runs in all and what was recorded to be left, in milliseconds.
+    /// Calls `body` for each running timer, with its duration and recorded remaining time in milliseconds.
     public func forEachTimer(_ body: (_ number: UInt64, _ duration: Int64, _ remaining: Int64) -> Void) {
         forEach(RowKey(.timer)) { key, value in
             let timer: TimerRow = Self.decode(value)

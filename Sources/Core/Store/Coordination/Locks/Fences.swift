@@ -1,13 +1,13 @@
 package import Primitives
 
-// Fencing (Chubby, OSDI 2006, section 2.4, calls such a token a sequencer): whoever holds a lock may be
-// stopped for so long that the lock passes on, and go on with its writes all the same. So a write may name
-// the tokens under which it is made. They are looked at where the write stands in the log, among the grants
-// and ends of holds: before it is applied nobody can tell whether they will be current.
+// Fencing tokens (called sequencers in Chubby, OSDI 2006, section 2.4). A lock holder can be paused until the
+// lock passes to another client, and then continue writing. A write can therefore name the tokens that it
+// depends on. They are checked when the write is applied, because only its log position relative to grants
+// and releases determines whether they are current.
 
-/// A fencing token that has to be current for a command to change anything.
+/// A fencing token that must be current for a command to take effect.
 public struct Fence: Hashable, Sendable {
-    /// What is held with the token.
+    /// The lock that the token belongs to.
     public var seat: SeatName
     package var token: UInt64
     package init(_ seat: SeatName, token: UInt64) {
@@ -17,19 +17,18 @@ public struct Fence: Hashable, Sendable {
 }
 
 extension Limits {
-    /// No command names more fences.
+    /// The maximum number of fences in one command.
     public static let fenceCount = 16
 }
 
 extension Keyspace {
-    /// The token of who holds a thing; of several holders, that of the one who has held it for the longest.
-    /// Nil if nobody holds it.
+    /// Returns the fencing token of a lock's oldest holder, or nil if it has no holder.
     public func currentToken(of seat: SeatName) -> UInt64? {
         coordination.keys(seat.holds, limit: 1).first?.lastNumber
     }
 
-    /// What is held under a lease and visible to the reader, at most `limit` of it: locks, elections, then
-    /// semaphores, by their names.
+    /// Returns up to `limit` holds of a lease that the reader may see: locks, then elections, then
+    /// semaphores, each in name order.
     public func fences(ofLease id: String, limit: Int) -> [Fence] {
         let start = RowKey(.leasedHold, id).bytes.count
         let rows = coordination.keys(RowKey(.leasedHold, id, [RowKind.seatHold.rawValue]), limit: limit)
@@ -39,7 +38,7 @@ extension Keyspace {
         }.filter { allowsReader(Need(.read, $0.seat.kind.things, $0.seat.name)) }
     }
 
-    /// The refusal of a command with these fences; nil if all their tokens are current.
+    /// Returns the rejection for a command with these fences, or nil if all their tokens are current.
     func refusal(of fences: [Fence]) -> Refusal? {
         if isPlanted(.looksAtFirstFence), fences.count > 1 { return refusal(of: [fences[0]]) }
         for fence in fences where !isCurrent(fence) {
@@ -58,7 +57,7 @@ extension Keyspace {
     }
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension Fence: Coded {
     package func encode(into writer: inout ByteWriter) {
@@ -71,12 +70,12 @@ extension Fence: Coded {
 }
 
 extension ByteWriter {
-    /// Fences behind their number.
+    /// Writes a count followed by the fences.
     mutating func fences(_ fences: [Fence]) { list(fences) { $0.encode(into: &$1) } }
 }
 
 extension RawReader {
-    /// The name of a lock, an election or a semaphore.
+    /// Reads the id of a lock, election or semaphore.
     mutating func seatName() throws(ByteReaderError) -> SeatName {
         guard let kind = SeatKind(rawValue: try unsafe byte()) else { throw .malformed }
         let bytes = try unsafe sized(upTo: Limits.nameBytes)
@@ -86,7 +85,7 @@ extension RawReader {
         return SeatName(kind, name)
     }
 
-    /// Fences behind their number, at least one.
+    /// Reads a count of at least one, followed by the fences.
     mutating func fences() throws(ByteReaderError) -> [Fence] {
         let count = try unsafe count(upTo: Limits.fenceCount)
         guard count > 0 else { throw .malformed }

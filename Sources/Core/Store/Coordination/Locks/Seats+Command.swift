@@ -1,8 +1,8 @@
 import Primitives
 
-// Nothing is granted while a command is at work: what it touches is noted, and the queues of that are looked
-// at when all leases that end with the command have ended. So nobody gets anything under a lease that ends at
-// the same moment.
+// Waiters are not granted locks in the middle of a command. The command marks the locks that it changes, and
+// their queues are processed after it has ended all its leases. A lock is therefore never granted under a
+// lease that ends in the same command.
 
 extension Keyspace {
     /// Grants an eligible request. A lease that is created for it belongs to `user`.
@@ -31,14 +31,14 @@ extension Keyspace {
         return grant(seat, token, hold)
     }
 
-    /// Ends a hold that is given back, or taken away.
+    /// Ends a hold that is released or revoked.
     mutating func giveBack(_ row: RowKey, _ hold: SeatHold, _ cause: SeatCause) {
         coordination.letGo(row, of: hold.lease)
         coordination.removeHold(row, hold, cause)
         endIfUnused(hold.lease)
     }
 
-    /// Nobody waits any more for the answer to a request that stands in the queue or holds something.
+    /// Withdraws the waiter or releases the hold of an abandoned request.
     mutating func abandonSeat(_ row: RowKey) {
         if row.kind == .seatWaiter {
             coordination.removeWaiter(row, .withdrawn)
@@ -48,14 +48,14 @@ extension Keyspace {
         }
     }
 
-    /// A wait is over.
+    /// Handles a waiter's timeout.
     mutating func endWait(_ row: RowKey) {
         let seat = SeatName(of: row)
         let block = block(seat, position: coordination.position(of: row))
         coordination.sendAway(row, .held(block))
     }
 
-    /// Lets in whoever may be let in now, in all that the command has touched.
+    /// Grants each lock that the command changed to its eligible waiters.
     mutating func grantSeats() {
         guard !coordination.touched.isEmpty else { return }
         let touched = coordination.touched.sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
@@ -90,10 +90,10 @@ extension Coordination {
         news.append(.changed(seat.row))
     }
 
-    /// A thing's queue is to be looked at before the command ends.
+    /// Marks a lock so that its queue is processed before the command ends.
     mutating func touch(_ seat: SeatName) { touched.insert(seat.row) }
 
-    /// The place of a row in its queue, from 1 on.
+    /// Returns a waiter's 1-based position in its queue.
     func position(of row: RowKey) -> Int { countRows(from: SeatName(of: row).queue, to: row) + 1 }
 
     mutating func enqueue(
@@ -119,7 +119,7 @@ extension Coordination {
         news.append(.stepped(.seat(seat, owner: owner, token: token, from: from, to: to, cause)))
     }
 
-    /// Takes somebody out of a queue, who leaves for this reason; nil: to hold the thing.
+    /// Removes a waiter from its queue. `cause` is nil if it is being granted the lock.
     fileprivate mutating func removeWaiter(_ row: RowKey, _ cause: SeatCause?) {
         guard let waiter: SeatWaiter = value(row) else { return }
         let seat = SeatName(of: row)
@@ -136,7 +136,7 @@ extension Coordination {
         touch(seat)
     }
 
-    /// Takes somebody out of a queue who is told why.
+    /// Removes a waiter from its queue and completes its request with a rejection.
     mutating func sendAway(_ row: RowKey, _ reason: SeatRefusal) {
         guard let waiter: SeatWaiter = value(row) else { return }
         let cause: SeatCause =
@@ -150,7 +150,7 @@ extension Coordination {
         removeWaiter(row, cause)
     }
 
-    /// Ends a hold, whatever becomes of its lease.
+    /// Removes a hold without changing its lease.
     fileprivate mutating func removeHold(_ row: RowKey, _ hold: SeatHold, _ cause: SeatCause) {
         let seat = SeatName(of: row)
         tell(seat, hold.owner, row.lastNumber, from: .holding, to: .outside, cause)
@@ -167,7 +167,7 @@ extension Coordination {
         touch(seat)
     }
 
-    /// The lease has ended under which something was held or waited for.
+    /// Removes a holder or waiter whose lease has ended.
     mutating func endSeat(_ row: RowKey, delay: Int64) {
         let seat = SeatName(of: row)
         if let waiter: SeatWaiter = row.kind == .seatWaiter ? value(row) : nil {
@@ -176,7 +176,7 @@ extension Coordination {
         }
         guard let hold: SeatHold = value(row) else { return }
         if delay > 0, seat.kind != .semaphore, var state = self.seat(seat) {
-            // Of two delays the longer one counts, from now on: never too short.
+            // Restart with the longer of the two delays, so that neither is cut short.
             let old = state.delay == 0 ? nil : value(RowKey(.timer, state.delay), as: TimerRow.self)
             disarm(state.delay)
             if old == nil || hold.mode == .write { state.delayedMode = hold.mode }
@@ -186,7 +186,7 @@ extension Coordination {
         removeHold(row, hold, .leaseEnded)
     }
 
-    /// The delay after a lease expired is over.
+    /// Ends the lock delay that followed a lease's expiry.
     mutating func endDelay(_ row: RowKey) {
         let seat = SeatName(of: row)
         guard var state = self.seat(seat) else { return }
@@ -197,7 +197,7 @@ extension Coordination {
 }
 
 extension SeatWaiter {
-    /// Somebody who asks now, and has no timer yet.
+    /// Creates a waiter for a new request, without a timer.
     init(_ request: SeatRequest, _ id: RequestID, at time: WallTime) {
         self.init(
             request: id, owner: request.owner, mode: request.mode, permits: request.permits,

@@ -1,52 +1,51 @@
 public import Primitives
 
-// What can be asked about things that are held.
+// Queries on locks, elections and semaphores.
 
-/// A thing as it stands.
+/// The current state of a lock, election or semaphore.
 public struct SeatState: Sendable, Equatable {
     package let seat: SeatName
-    /// A semaphore's permits; 0 for anything else.
+    /// A semaphore's total permits, or 0 for other kinds.
     public let permits: UInt64
-    /// How many of them are held.
+    /// The number of permits held.
     public let held: UInt64
-    /// How many hold it.
+    /// The number of holders.
     public let holderCount: Int
-    /// How many wait for it.
+    /// The number of waiters.
     public let waiterCount: Int
-    /// The timer until whose end nobody gets it, since a lease expired under which it was held; nil: none.
+    /// The timer of the lock delay that follows the expiry of a holder's lease, or nil if there is none.
     public let delay: UInt64?
-    /// How many permits are free.
+    /// The number of free permits.
     public var available: UInt64 { permits > held ? permits - held : 0 }
 }
 
-/// Somebody who waits.
+/// An entry in a lock's wait queue.
 public struct SeatCandidate: Sendable, Equatable {
-    /// Who.
+    /// The waiting client's name.
     public let owner: String
-    /// How a lock is wanted.
+    /// The requested lock mode.
     public let mode: SeatMode
-    /// How many permits are.
+    /// The number of permits requested.
     public let permits: UInt64
-    /// What a candidate has to tell.
+    /// The value that an election candidate will publish.
     public let value: String
     /// The candidate's priority.
     public let priority: UInt64
-    /// The log's time when the wait began.
+    /// The log time at which the wait began.
     public let since: WallTime
-    /// The place in the queue, from 1 on.
+    /// The 1-based position in the queue.
     public let position: Int
     /// The timer that ends the wait.
     public let timer: UInt64
 }
 
 extension Keyspace {
-    /// A thing as it stands; nil if nobody holds it or waits for it, unless it is a semaphore.
+    /// Returns a lock's state. Except for semaphores, it is nil if there is no holder or waiter.
     public func seat(_ seat: SeatName) -> SeatState? {
         coordination.seat(seat).map { SeatState(seat, $0) }
     }
 
-    /// Things of a kind whose names begin with `prefix`, in the order of their names, from the one after
-    /// `last` on.
+    /// Returns the locks of one kind whose names begin with `prefix`, in name order, starting after `last`.
     public func seats(
         _ kind: SeatKind, prefix: String = "", after last: String? = nil, limit: Int
     ) -> [SeatState] {
@@ -60,7 +59,7 @@ extension Keyspace {
         return found
     }
 
-    /// Who holds a thing, in the order in which they got it.
+    /// Returns a lock's holders in the order in which they acquired it.
     public func holders(of seat: SeatName, limit: Int) -> [SeatGrant] {
         var found: [SeatGrant] = []
         guard limit > 0 else { return found }
@@ -71,7 +70,7 @@ extension Keyspace {
         return found
     }
 
-    /// Who waits for a thing, in the order in which they will get it.
+    /// Returns a lock's waiters in the order in which they will acquire it.
     public func queue(of seat: SeatName, limit: Int) -> [SeatCandidate] {
         var found: [SeatCandidate] = []
         guard limit > 0 else { return found }
@@ -88,15 +87,15 @@ extension Keyspace {
         return found
     }
 
-    /// Whether a thing is held with this token now.
+    /// Returns whether the lock is currently held with this token.
     public func isHeld(_ seat: SeatName, token: UInt64) -> Bool { coordination.has(seat.hold(token)) }
 
-    /// What somebody holds with this token; nil if it is not held with it.
+    /// Returns the grant with this token, or nil if the token is not current.
     public func grant(of seat: SeatName, token: UInt64) -> SeatGrant? {
         hold(seat, token).map { grant(seat, token, $0) }
     }
 
-    /// How it stands with a request that waits for something or holds it; nil if it does neither.
+    /// Returns the current outcome of a request that holds or waits for a lock, or nil if it does neither.
     public func seatOutcome(of request: RequestID) -> SeatOutcome? {
         guard request != .none, let row = coordination.row(of: request) else { return nil }
         switch row.kind {
@@ -116,7 +115,7 @@ extension Keyspace {
             available: coordination.seat(seat)?.available ?? 0)
     }
 
-    /// What stands in the way of somebody who has this place in the queue.
+    /// Describes what blocks a request at this queue position.
     func block(_ seat: SeatName, position: Int) -> SeatBlock {
         SeatBlock(
             seat: seat, holder: holders(of: seat, limit: 1).first, position: position,

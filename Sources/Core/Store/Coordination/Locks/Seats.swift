@@ -1,28 +1,28 @@
 public import Primitives
 
-// Locks, elections and semaphores are one thing: something that is held, with a queue of those who wait for
-// it. They differ in who is let in. Nobody overtakes: whoever would be let in waits all the same while
-// somebody waits before it, so that a writer is not starved by readers, nor a large request by small ones.
+// Elections and semaphores are kinds of lock: each has holders and a wait queue, and they differ only in
+// their admission rule. The queue is strictly ordered. An admissible request still waits behind earlier
+// waiters, so readers cannot starve a writer, and small requests cannot starve a large one.
 //
-// Each grant carries a fencing token, greater than all before it (Gray and Cheriton 1989 know such a holder
-// only by its time; Chubby, OSDI 2006, section 2.4, calls the token a sequencer). What is held is held under
-// a lease and ends with it.
+// Each grant carries a fencing token greater than all earlier ones (Gray and Cheriton 1989 rely on time
+// alone; Chubby, OSDI 2006, section 2.4, calls the token a sequencer). Every hold is attached to a lease and
+// ends with it.
 
-/// What sort of thing is held.
+/// The kind of a lock.
 public enum SeatKind: UInt8, Sendable, CaseIterable {
     /// A lock: one writer, or any number of readers.
     case lock = 1
-    /// An election: one leader, who has a value to tell.
+    /// An election: one leader, which publishes a value.
     case election = 2
-    /// A semaphore: any number of holders who together have no more than its permits.
+    /// A semaphore: any number of holders, up to its total permits.
     case semaphore = 3
 }
 
-/// A thing that is held.
+/// Identifies a lock, election or semaphore.
 public struct SeatName: Hashable, Sendable {
-    /// What sort of thing.
+    /// The kind of lock.
     public var kind: SeatKind
-    /// What it is called: see ``Limits/isName(_:)``.
+    /// The lock's name: see ``Limits/isValidName(_:)``.
     public var name: String
     package init(_ kind: SeatKind, _ name: String) {
         self.kind = kind
@@ -30,33 +30,32 @@ public struct SeatName: Hashable, Sendable {
     }
 }
 
-/// In which way a lock is held.
+/// The mode in which a lock is held.
 public enum SeatMode: UInt8, CaseIterable, Sendable {
-    /// Alone. Leaders and holders of a semaphore's permits have this mode too, where it means nothing.
+    /// Exclusive. Elections and semaphores always use this mode, and it has no meaning for them.
     case write = 1
-    /// Together with other readers.
+    /// Shared with other readers.
     case read = 2
 }
 
-/// What somebody asks for who wants to hold a thing.
+/// A request to acquire a lock, election or semaphore.
 public struct SeatRequest: Sendable, Equatable {
     package var seat: SeatName
-    /// Who asks, up to ``Limits/nameBytes`` bytes; may be empty.
+    /// The client's name, up to ``Limits/nameBytes`` bytes. It may be empty.
     public var owner: String
-    /// How a lock is to be held.
+    /// The requested lock mode.
     public var mode: SeatMode
-    /// How many of a semaphore's permits; 1 for anything else.
+    /// The number of semaphore permits, or 1 for other kinds.
     public var permits: UInt64
-    /// Those with a higher one are elected before others, however long these have waited; 0 for anything but
-    /// elections.
+    /// Candidates with a higher priority are elected first, regardless of waiting time. 0 for other kinds.
     public var priority: UInt64
-    /// What a leader has to tell, up to ``Limits/seatValueBytes`` bytes.
+    /// The value that the leader publishes, up to ``Limits/lockValueBytes`` bytes.
     public var value: String
-    /// The client's lease under which it is to be held; nil for one of its own.
+    /// The lease to attach the hold to, or nil to create a private one.
     public var lease: String?
-    /// How long that lasts without being renewed, in milliseconds; counts if there is no client's lease.
+    /// The time to live of the private lease in milliseconds. Unused if `lease` is set.
     public var timeToLive: Int64
-    /// For how long to wait, in milliseconds; 0: not at all.
+    /// How long to wait, in milliseconds. 0 means not at all.
     public var wait: Int64
 
     package init(
@@ -76,99 +75,99 @@ public struct SeatRequest: Sendable, Equatable {
     }
 }
 
-/// Something that somebody holds.
+/// A granted hold on a lock, election or semaphore.
 public struct SeatGrant: Sendable, Equatable {
     package let seat: SeatName
     /// The fencing token.
     public let token: UInt64
-    /// Who holds it.
+    /// The holder's name.
     public let owner: String
-    /// How.
+    /// The lock mode.
     public let mode: SeatMode
-    /// How many permits.
+    /// The number of permits held.
     public let permits: UInt64
-    /// What the leader tells.
+    /// The value that the leader publishes.
     public let value: String
-    /// The lease under which it is held.
+    /// The lease that the hold is attached to.
     public let lease: Lease
-    /// The log's time when it was granted.
+    /// The log time of the grant.
     public let since: WallTime
-    /// The store's revision when it was granted.
+    /// The store's revision at the time of the grant.
     public let revision: Revision
-    /// How many permits of the semaphore are free.
+    /// The number of free permits of the semaphore.
     public let available: UInt64
 }
 
-/// What became of a command.
+/// The result of a lock command.
 public enum SeatOutcome: Sendable, Equatable {
-    /// It is held.
+    /// The lock was acquired.
     case granted(SeatGrant)
-    /// The request stands in the queue, at this place from 1 on.
+    /// The request is queued at this 1-based position.
     case waiting(position: Int)
-    /// The request waited, and what it came to in the end is this.
+    /// The request waited and then failed for this reason.
     case gaveUp(SeatRefusal)
-    /// Whether the token was that of a holder; if not, it was given back before, or taken away.
+    /// True if the token was current. False if the hold was already released or revoked.
     case released(Bool)
-    /// The time of its lease began anew.
+    /// The hold's lease was renewed.
     case renewed(SeatGrant)
-    /// The leader's value is another one.
+    /// The leader's value was updated.
     case proclaimed(SeatGrant)
-    /// A semaphore has so many permits, of which so many are held.
+    /// The semaphore was created or resized.
     case configured(permits: UInt64, held: UInt64, isNew: Bool)
-    /// It was taken from so many holders; so many who waited were sent away.
+    /// The holds were revoked. `waiters` is the number of waiters that were rejected.
     case cleared(holders: Int, waiters: Int)
 }
 
-/// Why a command changed nothing.
+/// The reason that a lock command was rejected.
 public enum SeatRefusal: Sendable, Equatable {
-    /// Others hold it, or are to get it first.
+    /// Other clients hold the lock or are ahead in the queue.
     case held(SeatBlock)
-    /// Nobody holds it with this token.
+    /// The token does not belong to a current holder.
     case notHolder(SeatName, token: UInt64)
-    /// There is no such thing: nobody holds it or waits for it.
+    /// The lock does not exist: it has no holder or waiter.
     case notFound(SeatName)
-    /// So many wait for it already: see ``Limits/seatWaiters``.
+    /// The wait queue is full: see ``Limits/lockWaiters``.
     case tooManyWaiters(SeatName)
-    /// More permits than the semaphore has.
+    /// The request is for more permits than the semaphore has.
     case tooManyPermits(SeatName, wanted: UInt64, permits: UInt64)
-    /// The lease with this id, under which it was to be held, has ended.
+    /// The request's lease ended while it was waiting.
     case leaseEnded(SeatName, lease: String)
 }
 
-/// What stands in the way of somebody who wants to hold something.
+/// Describes why a lock could not be acquired.
 public struct SeatBlock: Sendable, Equatable {
     package let seat: SeatName
-    /// Who has held it for the longest; nil if nobody does.
+    /// The oldest holder, or nil if there is none.
     public let holder: SeatGrant?
-    /// The place that the request had in the queue or would have had, from 1 on.
+    /// The 1-based queue position that the request had or would have had.
     public let position: Int
-    /// How many permits of a semaphore are free.
+    /// The number of free permits of the semaphore.
     public let available: UInt64
 }
 
 // MARK: - Rows
 
-/// A thing that is held or waited for, or a semaphore.
+/// The row of a semaphore, or of a lock or election that is in use.
 struct SeatRow: Coded, Equatable {
-    /// A semaphore's permits; 0 for anything else.
+    /// A semaphore's total permits, or 0 for other kinds.
     var permits: UInt64 = 0
-    /// The permits of all holders together.
+    /// The total permits of all holders.
     var held: UInt64 = 0
     var holders: UInt64 = 0
     var waiters: UInt64 = 0
-    /// Whether it is held by somebody who holds it alone.
+    /// Whether the lock is held exclusively.
     var isHeldAlone = false
-    /// The timer until whose end nobody gets it, since a lease expired under which it was held; 0: none.
+    /// The timer of the lock delay that follows the expiry of a holder's lease, or 0 if there is none.
     var delay: UInt64 = 0
-    /// In which mode it was held by whom the delay is for.
+    /// The mode of the hold that caused the lock delay.
     var delayedMode = SeatMode.write
 
-    /// Whether there is nothing to be remembered.
+    /// Whether the row has no state and can be removed.
     var isIdle: Bool { permits == 0 && holders == 0 && waiters == 0 && delay == 0 }
-    /// How many permits are free.
+    /// The number of free permits.
     var available: UInt64 { permits > held ? permits - held : 0 }
 
-    /// Whether somebody may be let in before whom nobody waits.
+    /// Returns whether a request at the head of the queue can be granted.
     func admits(_ kind: SeatKind, _ mode: SeatMode, permits wanted: UInt64) -> Bool {
         guard holders < Limits.seatHolders else { return false }
         if isPlanted(.writerJoinsReaders), kind == .lock, mode == .write { return !isHeldAlone && delay == 0 }
@@ -180,7 +179,7 @@ struct SeatRow: Coded, Equatable {
     }
 }
 
-/// Somebody who holds something.
+/// The row of a lock's holder.
 struct SeatHold: Coded, Equatable {
     var request: RequestID
     var owner: String
@@ -192,23 +191,23 @@ struct SeatHold: Coded, Equatable {
     var revision: Revision
 }
 
-/// Somebody who waits for something.
+/// The row of a lock's waiter.
 struct SeatWaiter: Coded, Equatable {
     var request: RequestID
     var owner: String
     var mode: SeatMode
     var permits: UInt64
     var value: String
-    /// The client's lease; nil for one of its own.
+    /// The client's lease, or nil to create a private one.
     var lease: String?
     var timeToLive: Int64
-    /// Ends the wait.
+    /// The timer that ends the wait.
     var timer: UInt64
     var since: WallTime
 }
 
 extension RowKey {
-    /// All rows of one kind that are about locks, elections or semaphores begin with this.
+    /// Returns the prefix of all rows of one row kind and lock kind.
     static func seats(_ row: RowKind, of kind: SeatKind) -> RowKey {
         RowKey(bytes: [row.rawValue, SeatName.letter(of: kind)])
     }
@@ -217,38 +216,38 @@ extension RowKey {
 extension SeatName {
     fileprivate static func letter(of kind: SeatKind) -> UInt8 { kind.rawValue + 64 }
 
-    /// Names of all kinds are names of rows, told apart by the first letter.
+    /// The name used in row keys, prefixed with a letter for the lock kind.
     private var text: String { String(UnicodeScalar(Self.letter(of: kind))) + name }
 
-    /// The row that every change of the thing is told of, also of who holds it or waits for it.
+    /// The row key on which all changes to the lock are notified, including those of its holders and waiters.
     public var row: RowKey { RowKey(.seat, text) }
     var holds: RowKey { RowKey(.seatHold, text) }
     var queue: RowKey { RowKey(.seatWaiter, text) }
 
     func hold(_ token: UInt64) -> RowKey { RowKey(.seatHold, text, token) }
 
-    /// Sorts by priority, then by number.
+    /// Returns a waiter's row key. Waiters sort by descending priority, then by number.
     func waiter(priority: UInt64, _ number: UInt64) -> RowKey {
         var row = RowKey(.seatWaiter, text, UInt64.max - priority)
         row.append(number)
         return row
     }
 
-    /// The rows of all things of a kind whose names begin with `prefix`.
+    /// Returns the row prefix of all locks of one kind whose names begin with `prefix`.
     static func rows(_ kind: SeatKind, prefix: String) -> RowKey {
         RowKey(bytes: [RowKind.seat.rawValue, kind.rawValue + 64] + prefix.utf8)
     }
 
-    /// The thing that a row is about.
+    /// Extracts the lock's id from one of its row keys.
     init(of row: RowKey) {
         guard let kind = SeatKind(rawValue: row.bytes[1] &- 64) else {
-            preconditionFailure("no row: \(row)")
+            preconditionFailure("not a lock row: \(row)")
         }
         self.init(kind, String(decoding: row.bytes.dropFirst(2).prefix { $0 != 0 }, as: UTF8.self))
     }
 }
 
 extension RowKey {
-    /// The row that tells which hold a fencing token is of.
+    /// Creates the key of the row that maps a fencing token to its hold.
     init(token: UInt64) { self.init(.seatToken, token) }
 }

@@ -1,27 +1,27 @@
-// Leases and seats as local states and steps, and what is told of each step.
+// The state machine specifications of leases and locks, and the transitions that coordination reports.
 
 public import Primitives
 
-/// A lease in its life.
+/// The lifecycle state of a lease.
 public enum LeaseState: String, SpecifiedState {
-    /// There is none with this id.
+    /// No lease has this id.
     case absent
-    /// Its time runs.
+    /// The lease is active.
     case running
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
         case .absent: "there is no lease with this id"
-        case .running: "its time runs: what was put or is held under it stands"
+        case .running: "the lease is active: its keys and holds remain valid"
         }
     }
 
-    /// Nothing is there until it is granted.
+    /// A lease does not exist until it is granted.
     public static var initial: LeaseState { .absent }
 }
 
-/// What changes a lease.
+/// The cause of a lease's state transition.
 public enum LeaseCause: String, SpecifiedCause {
     case granted
     case renewed
@@ -29,18 +29,19 @@ public enum LeaseCause: String, SpecifiedCause {
     case revoked
     case unused
 
-    /// What has to be so.
+    /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .granted: "a grant was applied for an id that no lease has"
-        case .renewed: "a renewal was applied while it ran: its time begins anew (not told as a transition)"
-        case .expired: "the leader proposed its end when its time was over, and that was applied"
+        case .granted: "a grant was applied for an unused id"
+        case .renewed:
+            "a renewal was applied to the active lease: its timer restarts (not reported as a transition)"
+        case .expired: "the lease timed out on the leader, and the expiry was applied"
         case .revoked: "a revocation was applied"
-        case .unused: "it was made for one key or hold, which is gone"
+        case .unused: "the lease was created for one key or hold, which no longer exists"
         }
     }
 
-    /// From which states to which it leads.
+    /// The transitions that this cause allows.
     public var steps: [SpecifiedStep<LeaseState>] {
         switch self {
         case .granted: [.init(.absent, .running)]
@@ -50,29 +51,29 @@ public enum LeaseCause: String, SpecifiedCause {
     }
 }
 
-/// How somebody stands to a lock, an election or a semaphore.
+/// The state of a client with respect to a lock, election or semaphore.
 public enum ContenderState: String, SpecifiedState {
-    /// Neither holds it nor waits for it.
+    /// Neither holding nor waiting.
     case outside
-    /// Stands in its queue.
+    /// Waiting in the queue.
     case waiting
-    /// Holds it, with a fencing token.
+    /// Holding the lock, with a fencing token.
     case holding
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .outside: "neither holds it nor waits for it"
-        case .waiting: "stands in its queue"
-        case .holding: "holds it under a lease, with a fencing token greater than all before"
+        case .outside: "neither holds the lock nor waits for it"
+        case .waiting: "waits in the lock's queue"
+        case .holding: "holds the lock under a lease, with a fencing token greater than all earlier ones"
         }
     }
 
-    /// Nobody begins with anything.
+    /// A client starts without the lock.
     public static var initial: ContenderState { .outside }
 }
 
-/// What changes how somebody stands to such a thing.
+/// The cause of a lock contender's state transition.
 public enum SeatCause: String, SpecifiedCause {
     case granted
     case queued
@@ -84,22 +85,22 @@ public enum SeatCause: String, SpecifiedCause {
     case leaseEnded = "lease_ended"
     case refused
 
-    /// What has to be so.
+    /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .granted: "asks for it while it is free, and nobody waits before"
-        case .queued: "asks for it, with time to wait, while it is held or others wait before"
-        case .turn: "it is free, and nobody stands before in the queue"
-        case .released: "gives it back with its token"
-        case .takenAway: "it was broken or deleted"
-        case .withdrawn: "the request was given up before its answer was taken"
-        case .waitOver: "the time to wait is over"
-        case .leaseEnded: "the lease under which it is held or waited for has ended"
-        case .refused: "the semaphore is gone, or has fewer permits than are asked for"
+        case .granted: "requests the lock while it is free and has no waiters"
+        case .queued: "requests the lock with a wait time while it is held or has waiters"
+        case .turn: "the lock is free and the request is first in the queue"
+        case .released: "releases the lock with its token"
+        case .takenAway: "the lock was force-released or deleted"
+        case .withdrawn: "the request was abandoned before the client received the response"
+        case .waitOver: "the wait timed out"
+        case .leaseEnded: "the lease of the holder or waiter ended"
+        case .refused: "the semaphore was deleted or has fewer permits than requested"
         }
     }
 
-    /// From which states to which it leads.
+    /// The transitions that this cause allows.
     public var steps: [SpecifiedStep<ContenderState>] {
         switch self {
         case .granted: [.init(.outside, .holding)]
@@ -112,24 +113,25 @@ public enum SeatCause: String, SpecifiedCause {
     }
 }
 
-/// A step of a lease, or of somebody who wants to hold something. It is no part of the state.
+/// A state transition of a lease, lock contender, task, job part or group member. It is not part of the
+/// replicated state.
 public enum CoordinationStep: Sendable, Equatable {
-    /// The lease with this id begins or ends.
+    /// The lease with this id began or ended.
     case lease(String, LeaseCause)
-    /// Somebody gets a thing, waits for it, or lets go of it; the token is 0 for who has none.
+    /// A client acquired, queued for or released a lock. The token is 0 if it has none.
     case seat(SeatName, owner: String, token: UInt64, from: ContenderState, to: ContenderState, SeatCause)
-    /// A task becomes another one's business; no worker and the token 0 if nobody had it or gets it.
+    /// A task changed state. The worker is empty and the token is 0 if no claim is involved.
     case task(TaskID, worker: String, token: UInt64, from: TaskState, to: TaskState, TaskCause)
-    /// A worker takes a part of a job, or does not have it any more.
+    /// A worker's claim on a job part began or ended.
     case part(
         JobID, part: UInt32, worker: String, token: UInt64, from: PartState, to: PartState, PartCause)
-    /// A member of a group comes, goes, or has to give something up.
+    /// A group member joined, left, or began or finished a revocation.
     case member(
         of: String, GroupMember, from: GroupMemberState, to: GroupMemberState, GroupMemberCause)
 }
 
 extension SeatKind {
-    /// What it is called in requests.
+    /// The name used in requests.
     public var name: String {
         switch self {
         case .lock: "lock"
@@ -138,7 +140,7 @@ extension SeatKind {
         }
     }
 
-    /// The kind that is called so.
+    /// Looks up a kind by name.
     public init?(name: String) {
         guard let kind = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = kind
@@ -146,13 +148,13 @@ extension SeatKind {
 }
 
 extension AlgorithmSpecification {
-    /// Rights that end by themselves.
+    /// The specification of leases.
     public static let lease = AlgorithmSpecification(
-        "lease", title: "Leases: rights that end by themselves", purpose: .coordination,
+        "lease", title: "Leases: grants that expire unless they are renewed", purpose: .coordination,
         subject: "each lease",
         source: "Gray and Cheriton, Leases, 1989", causes: LeaseCause.self, messages: NoMessage.self)
 
-    /// Things that are held.
+    /// Returns the specification of locks, elections or semaphores.
     public static func seat(_ kind: SeatKind) -> AlgorithmSpecification {
         let title =
             switch kind {

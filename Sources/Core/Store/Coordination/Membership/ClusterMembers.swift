@@ -1,33 +1,34 @@
 public import Primitives
 
-// Who is to belong to the cluster: a row of the state. The leader takes the steps of consensus that lead
-// there.
+// The desired cluster membership, stored as a row. The leader makes the Raft configuration changes that lead
+// to it.
 
-/// What a member is to be.
+/// The desired role of a member.
 public enum MemberPart: UInt8, WordValue {
-    /// It decides with the others.
+    /// A voting member.
     case voter = 1
-    /// It only holds a copy.
+    /// A non-voting replica.
     case learner = 2
-    /// It goes away.
+    /// A member that is being removed.
     case leaver = 3
 }
 
-/// A member as it was agreed upon.
+/// A member in the replicated membership list.
 public struct ClusterMember: Sendable, Equatable {
-    /// Its number, which no other node ever has.
+    /// The node id. It is never reused.
     public package(set) var id = NodeID.zero
-    /// What people call it.
+    /// A human-readable name.
     public package(set) var name = ""
-    /// Where the other nodes reach it.
+    /// The peer URL at which other nodes reach the member.
     public package(set) var url = ""
-    /// What it is to be.
+    /// The member's desired role.
     public package(set) var part = MemberPart.voter
 
-    /// Makes a member that decides with the others.
+    /// Creates a voting member.
     public init(id: NodeID, name: String, url: String) { (self.id, self.name, self.url) = (id, name, url) }
 
-    /// Whether a text can be a member's name: it stands in URLs, files and lists.
+    /// Returns whether a member name is valid. The character set is restricted because names appear in URLs,
+    /// files and lists.
     public static func isName(_ name: String) -> Bool {
         (1...64).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
@@ -38,8 +39,8 @@ public struct ClusterMember: Sendable, Equatable {
             }
     }
 
-    /// A member's URL without a slash at the end; nil unless it is `http://host:port`, or
-    /// the same with `https`.
+    /// Returns the URL without trailing slashes, or nil unless it has the form `http://host:port` or
+    /// `https://host:port`.
     public static func normalised(url: String) -> String? {
         var text = Substring(url)
         while text.hasSuffix("/") { text.removeLast() }
@@ -67,33 +68,33 @@ extension ClusterMember: Fielded {
 
 extension NodeID: Coded {}
 
-/// Everybody who belongs to the cluster, comes or goes.
+/// The replicated list of cluster members, including those that are joining or leaving.
 public struct ClusterMembers: Sendable, Equatable {
-    /// Grows with each change; 0 as long as nothing was agreed upon: then the members are those that the
-    /// nodes were started with.
+    /// Incremented on each change. While it is 0, the members are those that the nodes were started with.
     public package(set) var version: UInt64 = 0
-    /// The greatest number that any member ever had.
+    /// The greatest node id ever assigned.
     var lastNumber: UInt64 = 0
-    /// In the order of their numbers.
+    /// The members in id order.
     public package(set) var all: [ClusterMember] = []
 
-    /// Who goes away is remembered so that it can be told; of many the last ones.
+    /// The maximum number of removed members to keep in the list, so that they can be notified. Those with
+    /// the highest ids are kept.
     static let mostLeavers = 64
-    /// No cluster has more.
+    /// The maximum number of members.
     static let most = 1_000
 
-    /// Nothing was agreed upon.
+    /// Creates an empty list with version 0.
     package init() {}
 
-    /// Those who stay.
+    /// The members that are not being removed.
     public var staying: [ClusterMember] { all.filter { $0.part != .leaver } }
 
-    /// Whether a node was a member once, or was to be one: its number is never given again.
+    /// Returns whether this node id was assigned and later removed. Such an id is never reused.
     public func hasRemoved(_ id: NodeID) -> Bool {
         version > 0 && id.rawValue <= lastNumber && !all.contains { $0.id == id && $0.part != .leaver }
     }
 
-    /// Who is called so and stays.
+    /// Returns the member with this name, unless it is being removed.
     public func member(named name: String) -> ClusterMember? {
         all.first { $0.name == name && $0.part != .leaver }
     }
@@ -111,19 +112,19 @@ extension ClusterMembers: ActionResult {
     package static let code = ActionCode(52)
 }
 
-/// Why the members stay as they are.
+/// The reason that a membership change was rejected.
 public enum MemberRefusal: Error, Sendable, Equatable {
-    /// Nobody is called so.
+    /// No member has this name.
     case notFound(String)
-    /// Somebody is called so already.
+    /// A member with this name already exists.
     case exists(String)
-    /// Two would have the same URL.
+    /// Two members would have the same URL.
     case sameURL(String, of: String)
-    /// Nobody would be left to decide.
+    /// No voter would remain.
     case noVoter
-    /// There are as many as there can be.
+    /// The cluster would exceed the maximum number of members.
     case tooMany
-    /// Some node runs a release that does not know of changes.
+    /// Some node runs a release that does not support membership changes.
     case notYet
 }
 

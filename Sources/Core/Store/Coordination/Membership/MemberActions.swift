@@ -1,4 +1,4 @@
-// What is done with the list of members: each action gives the list as it is then.
+// The membership actions. Each returns the resulting member list.
 
 package import Primitives
 
@@ -6,7 +6,7 @@ enum MemberActions {
     static let all: [any Action.Type] = [FoundMembers.self, ChangeMembers.self]
 }
 
-/// Writes down the members that the nodes were started with, once all of them can read the list.
+/// Records the initial members that the nodes were started with, once all of them support the member list.
 package struct FoundMembers: Action {
     package static let code = ActionCode(52, 1)
     package var members: [ClusterMember] = []
@@ -17,7 +17,7 @@ package struct FoundMembers: Action {
     }
 
     package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
-        nil  // The leader says it by itself.
+        nil  // Only the leader proposes it.
     }
 
     package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ClusterMembers {
@@ -30,13 +30,13 @@ package struct FoundMembers: Action {
     }
 }
 
-/// What is wished of one member.
+/// The desired state of one member.
 package struct MemberWish: Fielded, Equatable {
-    /// Whether it has to be there already, or must not be.
+    /// Whether the member must already exist, must be new, or may be either.
     package enum Presence: UInt8, WordValue { case either = 1, known, new }
 
     package var name = "", presence = Presence.either
-    /// As it is, if nothing is said.
+    /// Nil keeps the current value.
     package var url: String?, part: MemberPart?
     package init() {}
 
@@ -48,11 +48,11 @@ package struct MemberWish: Fielded, Equatable {
     }
 }
 
-/// Changes who belongs to the cluster: all of it, or nothing.
+/// Changes the cluster membership atomically.
 package struct ChangeMembers: AuthorizedAction {
     package static let code = ActionCode(52, 2)
     package var wishes: [MemberWish] = []
-    /// Whether those go who are not named.
+    /// Whether members that are not listed are removed.
     package var isWhole = false
     package init() {}
 
@@ -72,7 +72,7 @@ package struct ChangeMembers: AuthorizedAction {
         return list
     }
 
-    /// Makes the list what is wished, or throws.
+    /// Applies the change to `list`, or throws if it is invalid.
     package func change(_ list: inout ClusterMembers) throws(MemberRefusal) {
         guard list.version > 0 else { throw .notYet }
         var named: Set<NodeID> = []
@@ -120,7 +120,7 @@ extension Keyspace {
         memberList = list
     }
 
-    /// Forgets who belonged to the cluster, for the state goes on in another one.
+    /// Clears the member list, because the state is being restored into a new cluster.
     mutating func forgetMembers() {
         coordination.remove(RowKey(.members))
         memberList = ClusterMembers()

@@ -1,21 +1,21 @@
 package import Primitives
 
-/// What is said to all nodes in the order of the log, and changes nothing in the store: the content of a
-/// total order broadcast (Cachin, Guerraoui and Rodrigues, section 6.1), by consensus on a log.
+/// A message that is broadcast to all nodes in log order and does not change the store: total order broadcast
+/// (Cachin, Guerraoui and Rodrigues, section 6.1) on top of the replicated log.
 ///
-/// Every node delivers it as it applies the entry. So all nodes deliver the same announcements in the same
-/// order, and one that any node has delivered is delivered by each that goes on applying the log. A process
-/// does not deliver what was applied before it began, nor what stood in a part of the log that it got a
-/// snapshot in place of.
+/// Each node delivers it when applying the entry. All nodes therefore deliver the same announcements in the
+/// same order, and once one node has delivered an announcement, so does every node that keeps applying the
+/// log. A process does not deliver entries that were applied before it started or that it received only as
+/// part of a snapshot.
 public struct Announcement: Sendable, Equatable {
-    /// Who says it.
+    /// The sender's name.
     public var sender: String
-    /// A name that keeps streams of announcements apart.
+    /// The channel name, which separates streams of announcements.
     public var channel: String
-    /// What is said.
+    /// The payload.
     public var body: [UInt8]
 
-    /// Makes an announcement; a log entry has room for ``Limits/valueBytes`` of body.
+    /// Creates an announcement. The body is limited to ``Limits/valueBytes`` bytes.
     public init(sender: String, channel: String, body: [UInt8]) {
         self.sender = sender
         self.channel = channel

@@ -1,37 +1,38 @@
 public import Primitives
 
-// Messages that every node keeps in its log and its state until their recipient has taken them or their time
-// is over: logged delivery (Cachin, Guerraoui and Rodrigues, section 2.4.5), by consensus on a log. They
-// outlive the crash of sender, recipient and any minority of nodes, and come in the order of the log, in all
-// inboxes: a total order, and a causal one, since whoever answers a message has read it out of the state.
+// Messages that stay in the replicated state until their recipient consumes them or they expire: logged
+// delivery (Cachin, Guerraoui and Rodrigues, section 2.4.5) on top of the replicated log. They survive a
+// crash of the sender, the recipient and any minority of nodes. All inboxes deliver them in log order. That
+// order is total, and also causal, because a reply is sent only after the original was read from the state.
 
-/// A message as the state keeps it.
+/// A message as it is stored in an inbox.
 public struct LoggedMessage: Sendable, Equatable {
-    /// Its place among all logged messages: of two, the one with the lower number comes first everywhere.
+    /// The sequence number, which orders all logged messages identically on every node.
     public var number: UInt64
-    /// The request that sent it; all its recipients see the same.
+    /// The id of the request that sent the message. It is the same for all recipients.
     public var id: RequestID
-    /// Who says it.
+    /// The sender's name.
     public var sender: String
-    /// A name that keeps streams of messages apart.
+    /// The channel name, which separates streams of messages.
     public var channel: String
-    /// What is said.
+    /// The payload.
     public var body: [UInt8]
-    /// What the sender's node adds for that of the recipient.
+    /// Metadata from the sender's node for the recipient's node.
     public var context: [UInt8]
-    /// The log's time when it was sent, and until when it is kept. The timer decides, not this.
+    /// The log times of sending and expiry. They are informational; the timer decides when the message
+    /// expires.
     public var sentAt: WallTime, until: WallTime
-    /// Ends it.
+    /// The timer that expires the message.
     public internal(set) var timer: UInt64 = 0
 }
 
-/// What is sent, and to whom.
+/// A logged message to send, with its recipients.
 public struct LoggedLetter: Sendable, Equatable {
-    /// A recipient: nodes are known to whoever sends, participants to the state.
+    /// A recipient. The sending node validates node names, and the state machine validates participants.
     public struct Recipient: Sendable, Equatable {
-        /// The name of its inbox.
+        /// The name of the recipient's inbox.
         public var inbox: String
-        /// Whether it is a node's.
+        /// Whether the recipient is a node.
         public var isNode: Bool
         package init(inbox: String, isNode: Bool) {
             self.inbox = inbox
@@ -39,19 +40,19 @@ public struct LoggedLetter: Sendable, Equatable {
         }
     }
 
-    /// To whom, at most ``Limits/messageRecipients``, each once.
+    /// The distinct recipients, at most ``Limits/messageRecipients``.
     public var to: [Recipient]
-    /// Who says it, and on which channel.
+    /// The sender's name and the channel.
     public var sender: String, channel: String
-    /// What is said.
+    /// The payload.
     public var body: [UInt8]
-    /// For how many milliseconds it is kept.
+    /// How long the message is retained, in milliseconds.
     public var timeToLive: Int64
-    /// What the sender's node adds for those of the recipients: up to ``Limits/messageContextBytes``, which
-    /// the state keeps and does not look at.
+    /// Metadata from the sender's node for the recipients' nodes, up to ``Limits/messageContextBytes``. It is
+    /// opaque to the store.
     public var context: [UInt8] = []
 
-    /// Makes it of its parts, without a context.
+    /// Creates a message without a context.
     public init(to: [Recipient], sender: String, channel: String, body: [UInt8], timeToLive: Int64) {
         self.to = to
         self.sender = sender
@@ -61,30 +62,30 @@ public struct LoggedLetter: Sendable, Equatable {
     }
 }
 
-/// What became of a message at one of its recipients.
+/// The result of sending a message to one recipient.
 public enum LoggedDelivery: Sendable, Equatable {
-    /// It is in the inbox, with this number.
+    /// The message was stored in the inbox with this number.
     case kept(UInt64)
-    /// Nobody is called so.
+    /// The recipient does not exist.
     case unknown
     /// The inbox is full.
     case refused
 }
 
 extension Limits {
-    /// No message has more recipients.
+    /// The maximum number of recipients of a message.
     public static let messageRecipients = 128
-    /// No message has a longer context.
+    /// The maximum size of a message's context in bytes.
     public static let messageContextBytes = 512
-    /// So many logged messages wait in one inbox.
+    /// The maximum number of logged messages in one inbox.
     public static let inboxMessages = 10_000
-    /// So many bytes of bodies, names and rows do.
+    /// The maximum size of one inbox in bytes, counting bodies, names and row overhead.
     public static let inboxBytes = 16 << 20
-    /// No logged message is kept for longer, in milliseconds: 30 days.
+    /// The maximum time to live of a logged message in milliseconds: 30 days.
     public static let messageMilliseconds: Int64 = 30 * 24 * 3_600_000
 }
 
-/// What is known of an inbox as a whole.
+/// The totals of one inbox.
 struct LoggedInbox: Coded, Equatable, Sendable {
     var count: UInt64 = 0
     var byteCount: UInt64 = 0
@@ -104,8 +105,8 @@ struct LoggedInbox: Coded, Equatable, Sendable {
 // MARK: - State machine
 
 extension Keyspace {
-    /// What waits in an inbox, in order, up to `limit` messages for which `isWanted` says so, of those with
-    /// greater numbers than `number`.
+    /// Returns in order up to `limit` messages of an inbox that satisfy the predicate, starting after
+    /// `number`.
     public func loggedMessages(
         in inbox: String, after number: UInt64? = nil, limit: Int, where isWanted: (LoggedMessage) -> Bool
     ) -> [LoggedMessage] {
@@ -120,22 +121,22 @@ extension Keyspace {
         return messages
     }
 
-    /// Whether a message is still in an inbox.
+    /// Returns whether a message is still in an inbox.
     public func hasLoggedMessage(_ number: UInt64, in inbox: String) -> Bool {
         coordination.has(RowKey(.loggedMessage, inbox, number))
     }
 
-    /// No logged message has a greater number yet.
+    /// An upper bound on the numbers of all logged messages so far.
     public var lastLoggedNumber: UInt64 { coordination.lastNumber }
 
-    /// How many logged messages wait in an inbox.
+    /// Returns the number of logged messages in an inbox.
     public func loggedCount(in inbox: String) -> Int {
         Int(coordination.value(RowKey(.loggedInbox, inbox), as: LoggedInbox.self)?.count ?? 0)
     }
 }
 
 extension Coordination {
-    /// Puts a message into an inbox for so many milliseconds; false if it is full.
+    /// Stores a message in an inbox with a time to live. Returns false if the inbox is full.
     mutating func keep(_ message: LoggedMessage, in name: String, for milliseconds: Int64) -> Bool {
         let row = RowKey(.loggedInbox, name)
         var inbox = value(row) ?? LoggedInbox()
@@ -153,7 +154,7 @@ extension Coordination {
         return true
     }
 
-    /// Takes messages out of an inbox; answers how many of them were still there.
+    /// Removes consumed messages from an inbox. Returns how many of them were still there.
     mutating func take(_ numbers: [UInt64], from name: String) -> Int {
         var numbers = numbers
         if isPlanted(.takesAllBefore), let last = numbers.last {
@@ -162,7 +163,7 @@ extension Coordination {
         return end(numbers, in: name, wasTaken: true)
     }
 
-    /// The time of a message is over.
+    /// Removes an expired message.
     mutating func expireMessage(_ number: UInt64, in name: String, at time: WallTime) {
         _ = end([number], in: name, wasTaken: false)
         if isPlanted(.endsMessagesByWallClock) {
@@ -187,24 +188,24 @@ extension Coordination {
             news.append(.messageEnded(number, wasTaken: wasTaken))
             count += 1
         }
-        // What is known of an inbox is kept for as long as there is something in it.
+        // An inbox's row exists only while it has messages.
         if inbox.count == 0 { remove(row) } else if count > 0 { set(row, inbox) }
         return count
     }
 }
 
 extension RowKey {
-    /// The name of the inbox of logged messages that this row is about; nil for other rows.
+    /// The inbox name if this is an inbox's row, and otherwise nil.
     public var loggedInbox: String? {
         guard kind == .loggedInbox else { return nil }
         return String(decoding: bytes.dropFirst().dropLast(), as: UTF8.self)
     }
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension LoggedMessage: Coded {
-    /// What it takes up, in bytes: about that of its row.
+    /// The approximate size of the message's row in bytes.
     fileprivate var size: UInt64 {
         UInt64(body.count + context.count + sender.utf8.count + channel.utf8.count + 64)
     }

@@ -1,75 +1,76 @@
 public import Primitives
 
-// Client processes that made themselves known by a name, so that others can send them messages. What came for
-// them, and the state that they show, is kept in memory by one node, their home; this is who finds it.
+// Participants are client processes that register a name so that others can send them messages. One node, the
+// participant's home, keeps its inbox and published state in memory. The rows here record which node that is.
 
-/// A client process that has made itself known.
+/// A registered client process.
 public struct Participant: Sendable, Equatable {
-    /// Its name, unique among those that are known at a time.
+    /// The name, which is unique among the registered participants.
     public let name: String
-    /// The lease with which it ends.
+    /// The lease that keeps the registration alive.
     public internal(set) var lease: String
-    /// The name of the node that keeps its inbox and its state: the one where it made itself known, or moved.
+    /// The name of the node that keeps the participant's inbox and state: the one where it registered or that
+    /// it moved to.
     public internal(set) var home: String
-    /// The log's time when it made itself known.
+    /// The log time of the registration.
     public internal(set) var registeredAt: WallTime
 }
 
-/// What became of a participant.
+/// The result of a participant command.
 public enum ParticipantOutcome: Sendable, Equatable {
-    /// It is known, under this lease.
+    /// The participant is registered under this lease.
     case registered(Participant, Lease, isNew: Bool)
-    /// It is gone.
+    /// The participant was removed.
     case removed(String)
-    /// How a message stands with each of its recipients, in their order; one has it at least.
+    /// The delivery result for each recipient, in order. At least one stored the message.
     case sent([LoggedDelivery])
-    /// So many messages were taken.
+    /// The number of messages that were consumed.
     case taken(Int)
 }
 
-/// Why nothing was changed about participants.
+/// The reason that a participant command was rejected.
 public enum ParticipantRefusal: Sendable, Equatable {
-    /// There is none with this name.
+    /// No participant has this name.
     case notFound(String)
-    /// There are as many as may be.
+    /// The maximum number of participants is already registered.
     case tooMany(Int)
-    /// The inbox of that name is full, and the message was for nobody else.
+    /// This inbox is full, and no other recipient stored the message.
     case inboxFull(String)
 }
 
 extension Limits {
-    /// So many participants may be known.
+    /// The maximum number of registered participants.
     public static let participants = 65_536
 }
 
 // MARK: - State machine
 
 extension Keyspace {
-    /// The participant with this name, nil if none has made itself known.
+    /// Returns the participant with this name, or nil if none is registered.
     public func participant(_ name: String) -> Participant? { coordination.value(RowKey(.participant, name)) }
 
-    /// Participants in the order of their names, from the one after `cursor` on.
+    /// Returns participants in name order, starting after `cursor`.
     public func participants(after cursor: String? = nil, limit: Int) -> [Participant] {
         coordination.things(.participant, after: cursor, limit: limit)
     }
 }
 
 extension Coordination {
-    /// A participant goes, or its lease has ended.
+    /// Removes a participant that deregistered or whose lease ended.
     mutating func endParticipant(_ row: RowKey) {
         if remove(row) { news.append(.changed(row)) }
     }
 }
 
 extension RowKey {
-    /// The name of the participant whose row it is; nil for other rows.
+    /// The participant's name if this is a participant's row, and otherwise nil.
     public var participant: String? {
         guard kind == .participant else { return nil }
         return String(decoding: bytes.dropFirst().dropLast(), as: UTF8.self)
     }
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension Participant: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
@@ -114,7 +115,7 @@ extension ParticipantOutcome: Coded {
 }
 
 extension ParticipantRefusal: Coded {
-    /// How the command ended, in a word.
+    /// The rejection's category.
     var verdict: Verdict {
         switch self {
         case .notFound: .notFound

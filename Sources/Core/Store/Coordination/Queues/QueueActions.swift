@@ -1,4 +1,4 @@
-// What is done with queues: each action with its fields, what it does, and what it gives.
+// The queue actions and their results.
 
 package import Primitives
 
@@ -9,7 +9,7 @@ enum QueueActions {
     ]
 }
 
-/// Makes a queue, or gives it other settings.
+/// Creates a queue or changes its settings.
 package struct PutQueue: AuthorizedAction {
     package static let code = ActionCode(5, 1), needsRoom = true
     package var queue = "", settings = QueueSettings()
@@ -24,7 +24,7 @@ package struct PutQueue: AuthorizedAction {
     package var permission: Need { Need(.write, .queues, queue) }
 
     package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
-        // Messages that can't be delivered go into the other queue.
+        // Undeliverable messages are written to the dead-letter queue.
         [permission] + (settings.deadLetter.map { [permission.scoped(to: $0)] } ?? [])
     }
 
@@ -45,7 +45,7 @@ package struct PutQueue: AuthorizedAction {
     }
 }
 
-/// The queue has these settings now.
+/// The queue after it was created or reconfigured.
 package struct ConfiguredQueue: ActionResult, Fielded {
     package static let code = ActionCode(15, 1)
     package var queue = Queue(), isNew = false
@@ -56,7 +56,7 @@ package struct ConfiguredQueue: ActionResult, Fielded {
     }
 }
 
-/// Adds a message, and makes the queue if there is none.
+/// Adds a message, creating the queue if necessary.
 package struct Enqueue: AuthorizedAction {
     package static let code = ActionCode(5, 2), needsRoom = true
     package var queue = "", message = NewMessage()
@@ -75,7 +75,7 @@ package struct Enqueue: AuthorizedAction {
     }
 }
 
-/// The message has this id; it is not new if its dedupe id was known.
+/// The id of an enqueued message. `isNew` is false if its dedupe id was already known.
 package struct EnqueuedMessage: ActionResult, Fielded {
     package static let code = ActionCode(15, 2)
     package var id = MessageID(0), isNew = true, revision = Revision.zero
@@ -87,11 +87,11 @@ package struct EnqueuedMessage: ActionResult, Fielded {
     }
 }
 
-/// Hands out messages that are ready.
+/// Delivers ready messages to a consumer.
 package struct ReceiveMessages: AuthorizedAction {
     package static let code = ActionCode(5, 3)
     package var queue = "", maximum = 1, consumer = ""
-    /// In milliseconds; zero: as long as the queue says.
+    /// The visibility timeout in milliseconds. Zero means the queue's default.
     package var visibility: Int64 = 0
     package init() {}
 
@@ -119,7 +119,7 @@ package struct ReceiveMessages: AuthorizedAction {
     package var waitsFor: RowKey? { RowKey(.queue, queue) }
 }
 
-/// These messages were handed out; none: nothing is ready.
+/// The delivered messages. Empty if none was ready.
 package struct ReceivedMessages: ActionResult, Fielded {
     package static let code = ActionCode(15, 3)
     package var items: [ReceivedMessage] = []
@@ -128,7 +128,7 @@ package struct ReceivedMessages: ActionResult, Fielded {
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.list("items", &items) }
 }
 
-/// A message was dealt with: it is gone.
+/// Removes a message that has been processed.
 package struct AcknowledgeMessage: AuthorizedAction {
     package static let code = ActionCode(5, 4)
     package var queue = "", receipt = Receipt()
@@ -157,7 +157,7 @@ package struct AcknowledgedMessage: ActionResult, Fielded {
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
 }
 
-/// A message was not dealt with: it is handed out again.
+/// Requeues an unprocessed message for redelivery.
 package struct ReturnMessage: AuthorizedAction {
     package static let code = ActionCode(5, 5)
     package var queue = "", receipt = Receipt(), delay: Int64 = 0
@@ -180,7 +180,7 @@ package struct ReturnMessage: AuthorizedAction {
     }
 }
 
-/// The message is back, or dead, since it was its last attempt.
+/// The result of requeueing. `isDead` means that the message has used all its attempts.
 package struct ReturnedMessage: ActionResult, Fielded {
     package static let code = ActionCode(15, 5)
     package var id = MessageID(0), isDead = false
@@ -191,7 +191,7 @@ package struct ReturnedMessage: ActionResult, Fielded {
     }
 }
 
-/// Starts a message's visibility again.
+/// Restarts a message's visibility timeout.
 package struct ExtendMessage: AuthorizedAction {
     package static let code = ActionCode(5, 6)
     package var queue = "", receipt = Receipt(), visibility: Int64 = 0
@@ -201,7 +201,8 @@ package struct ExtendMessage: AuthorizedAction {
         try f("queue", &queue, .name.needed)
         try f("receipt", &receipt, .any.needed, Receipt.about)
         try f(
-            "visibility", &visibility, .span(1...Limits.queueMilliseconds).needed, "for how long from now on")
+            "visibility", &visibility, .span(1...Limits.queueMilliseconds).needed,
+            "the new visibility timeout, counted from now")
     }
 
     package var permission: Need { Need(.acquire, .queues, queue) }
@@ -215,7 +216,7 @@ package struct ExtendMessage: AuthorizedAction {
     }
 }
 
-/// The message belongs to its receiver for so many milliseconds more.
+/// The message's new visibility timeout in milliseconds.
 package struct ExtendedMessage: ActionResult, Fielded {
     package static let code = ActionCode(15, 6)
     package var id = MessageID(0), visibility: Int64 = 0
@@ -253,7 +254,6 @@ package struct PurgedQueue: ActionResult, Fielded {
     }
 }
 
-/// Removes a queue.
 package struct DeleteQueue: AuthorizedAction {
     package static let code = ActionCode(5, 8)
     package var queue = ""
@@ -279,7 +279,7 @@ package struct DeletedQueue: ActionResult, Fielded {
     }
 }
 
-// MARK: - What several of them need
+// MARK: - Shared helpers
 
 extension Keyspace {
     fileprivate func demandQueue(_ name: String) throws(Refusal) -> Queue {
@@ -299,7 +299,7 @@ extension Keyspace {
         return given
     }
 
-    /// Why a message can't be enqueued after so many others; nil if it can.
+    /// Returns the reason that a message cannot be enqueued after `others` more messages, or nil if it can.
     func refusal(of message: NewMessage, in name: String, after others: Int = 0) -> Refusal? {
         let queue = coordination.queue(name)
         if let queue, let id = message.dedupe, coordination.message(withDedupeID: id, in: queue) != nil {
@@ -311,7 +311,7 @@ extension Keyspace {
         return .queue(.full(name, length: length))
     }
 
-    /// Enqueues a message that nothing speaks against.
+    /// Enqueues a message. The caller has already validated it.
     mutating func add(_ message: NewMessage, to name: String) -> EnqueuedMessage {
         var queue =
             coordination.queue(name) ?? coordination.makeQueue(name, QueueSettings(), at: lastTime)

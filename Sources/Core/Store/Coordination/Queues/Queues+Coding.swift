@@ -1,9 +1,9 @@
 package import Primitives
 
-// The binary forms of queues' timers and refusals, and what can be asked about queues.
+// The binary encodings of queue timers and rejections, and the queries on queues.
 
 extension QueueTimer {
-    /// Reads what follows the timer's code.
+    /// Reads the fields after the timer's code.
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
         case 20: self = .message(batch: try reader.next(), number: try reader.next())
@@ -16,7 +16,7 @@ extension QueueTimer {
         }
     }
 
-    /// Writes the timer's code, 20 to 29, and what follows it.
+    /// Writes the timer's code, 20 to 29, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .message(let batch, let number): writer.form(20, batch, number)
@@ -30,7 +30,7 @@ extension QueueTimer {
 }
 
 extension QueueRefusal: Coded {
-    /// How the command ended, in a word.
+    /// The rejection's category.
     var verdict: Verdict {
         switch self {
         case .notFound: .notFound
@@ -66,15 +66,14 @@ extension Refusal {
 // MARK: - Reads
 
 extension Keyspace {
-    /// The queue with this name, nil if there is none.
     package func queue(_ name: String) -> Queue? { coordination.queue(name) }
 
-    /// Queues in the order of their names, from the one after `cursor` on.
+    /// Returns queues in name order, starting after `cursor`.
     package func queues(after cursor: String? = nil, limit: Int) -> [Queue] {
         coordination.things(.queue, after: cursor, limit: limit)
     }
 
-    /// The first messages that would be handed out, at most `limit` and about ``Limits/receiveBytes``.
+    /// Returns the next messages that would be delivered, up to `limit` and about ``Limits/receiveBytes``.
     package func peek(_ queue: Queue, limit: Int) -> [ReceivedMessage] {
         var messages: [ReceivedMessage] = []
         var bytes = 0
@@ -89,7 +88,7 @@ extension Keyspace {
         return messages
     }
 
-    /// When the oldest message of a queue was enqueued, by the log's time; nil if it is empty.
+    /// Returns the log time at which the oldest message was enqueued, or nil if the queue is empty.
     package func oldestMessage(of queue: Queue) -> WallTime? {
         guard let (_, value) = coordination.first(.messages(queue)) else { return nil }
         let message: QueuedMessage = Coordination.decode(value)

@@ -1,7 +1,7 @@
 import Primitives
 
-// The rows of queues and the changes that they take. Each change of a message's state costs a few rows, each
-// found in the time that a map with that many rows takes.
+// Queue rows and their updates. Each change of a message's state touches a few rows, each in logarithmic
+// time.
 
 extension RowKey {
     static func messages(_ queue: Queue) -> RowKey { RowKey(.message, queue.batch) }
@@ -16,7 +16,7 @@ extension RowKey {
 
     static func ready(_ queue: Queue) -> RowKey { RowKey(.readyMessage, queue.batch) }
 
-    /// The place of a message among those that are ready: they are handed out in the order of these rows.
+    /// Returns a message's key in the ready index. Messages are delivered in the order of these keys.
     static func ready(_ queue: Queue, _ number: UInt64, _ message: QueuedMessage) -> RowKey {
         let rank = queue.settings.order == .priority ? UInt64(UInt8.max - message.priority) : 0
         return ready(queue).followed(by: rank).followed(by: number)
@@ -26,7 +26,7 @@ extension RowKey {
         RowKey(bytes: RowKey(.messageID, queue.number).bytes + Array(id.utf8))
     }
 
-    /// The messages in flight that a request has received.
+    /// Returns the prefix of the in-flight messages that a request received.
     static func handouts(_ request: RequestID) -> RowKey {
         RowKey(.handout, request.high).followed(by: request.low)
     }
@@ -54,7 +54,7 @@ extension QueuedMessage {
 extension Coordination {
     func queue(_ name: String) -> Queue? { value(RowKey(.queue, name)) }
 
-    /// The queue whose messages stand under this number; nil if they were given up.
+    /// Returns the queue that owns this batch, or nil if the batch was discarded.
     private func queue(ofBatch batch: UInt64) -> Queue? {
         bytes(RowKey(.queueBatch, batch)).flatMap { queue(String(decoding: $0, as: UTF8.self)) }
     }
@@ -72,7 +72,7 @@ extension Coordination {
 
     func message(_ number: UInt64, in queue: Queue) -> QueuedMessage? { value(.message(queue, number)) }
 
-    /// The message that a receipt entitles to; nil if it does not any more.
+    /// Returns the message of a receipt, or nil if the receipt is no longer valid.
     func message(_ receipt: Receipt, in queue: Queue) -> QueuedMessage? {
         guard let message = message(receipt.message, in: queue),
             case .inFlight(let number, _, _, _) = message.state
@@ -83,7 +83,7 @@ extension Coordination {
 
     // MARK: - Messages
 
-    /// Adds a message; the caller stores the queue.
+    /// Adds a message. The caller stores the queue.
     mutating func insert(
         _ number: UInt64, _ message: QueuedMessage, body: [UInt8], into queue: inout Queue, delay: Int64
     ) {
@@ -92,7 +92,8 @@ extension Coordination {
         startTicks(of: &queue)
     }
 
-    /// Makes a message ready, at once or after a delay. It has no place now.
+    /// Makes a message ready, immediately or after a delay. It must not currently be ready, delayed or in
+    /// flight.
     private mutating func place(
         _ number: UInt64, _ message: QueuedMessage, in queue: inout Queue, delay: Int64
     ) {
@@ -111,7 +112,7 @@ extension Coordination {
         set(.message(queue, number), message)
     }
 
-    /// Takes a message out of the place that it has; its row still says so.
+    /// Removes the index entry, timer and count of a message's current state. Its row is not updated.
     private mutating func displace(_ number: UInt64, _ message: QueuedMessage, in queue: inout Queue) {
         switch message.state {
         case .ready:
@@ -128,7 +129,7 @@ extension Coordination {
         }
     }
 
-    /// Removes a message; the caller stores the queue.
+    /// Removes a message. The caller stores the queue.
     mutating func erase(_ number: UInt64, _ message: QueuedMessage, from queue: inout Queue) {
         displace(number, message, in: &queue)
         disarm(message.endTimer)
@@ -137,7 +138,7 @@ extension Coordination {
         if queue.count == 0 { stopTicks(of: &queue) }
     }
 
-    /// Hands out messages and stores the queue.
+    /// Delivers messages and stores the queue.
     mutating func receive(
         from queue: inout Queue, maximum: Int, visibility: Int64?, consumer: String, id: RequestID
     ) -> [ReceivedMessage] {
@@ -146,7 +147,7 @@ extension Coordination {
         for key in keys(.ready(queue), limit: maximum) {
             let number = key.lastNumber
             guard var message = message(number, in: queue) else {
-                preconditionFailure("a message that is ready does not exist: \(key)")
+                preconditionFailure("the ready index refers to a missing message: \(key)")
             }
             let body = bytes(.body(queue, number)) ?? []
             byteCount += body.count
@@ -181,7 +182,8 @@ extension Coordination {
         set(.message(queue, number), message)
     }
 
-    /// A message in flight comes back; the caller stores the queue. True if it has used up its attempts.
+    /// Requeues an in-flight message. Returns true if it has used all its attempts. The caller stores the
+    /// queue.
     mutating func giveBack(
         _ number: UInt64, _ message: QueuedMessage, to queue: inout Queue, delay: Int64, at time: WallTime
     ) -> Bool {
@@ -195,7 +197,8 @@ extension Coordination {
         return false
     }
 
-    /// Moves a message to the queue of the dead, which takes it however full it is: nothing is lost there.
+    /// Moves a message to the dead-letter queue. That queue's length limit is ignored, so the message is not
+    /// lost.
     private mutating func bury(
         _ number: UInt64, _ message: QueuedMessage, of queue: inout Queue, at time: WallTime
     ) {
@@ -214,13 +217,14 @@ extension Coordination {
         set(grave)
     }
 
-    /// A message that a request has received is in flight no more.
+    /// Removes the record that a request has this message in flight.
     private mutating func forget(_ request: RequestID, _ batch: UInt64, _ number: UInt64) {
         remove(.handout(request, batch, number))
         if first(.handouts(request)) == nil { forget(request) }
     }
 
-    /// Whoever sent this request has never seen what it received: it comes back, as if never handed out.
+    /// Requeues the messages of a receive whose response never reached the client, without counting the
+    /// attempt.
     mutating func abandonReceive(_ handouts: RowKey) -> Bool {
         var count = 0
         for key in keys(handouts) {
@@ -240,12 +244,12 @@ extension Coordination {
 
     // MARK: - Dedupe ids
 
-    /// The message that was enqueued with a dedupe id, if the queue remembers it.
+    /// Returns the message that was enqueued with this dedupe id, if the id is still stored.
     func message(withDedupeID id: String, in queue: Queue) -> MessageID? {
         bytes(.dedupe(queue, id)).map { MessageID(RowKey(bytes: $0).lastNumber) }
     }
 
-    /// Remembers a dedupe id, and forgets the oldest if there are too many.
+    /// Stores a dedupe id, and evicts the oldest if there are too many.
     mutating func remember(_ dedupe: String, _ id: MessageID, in queue: inout Queue) {
         set(.dedupe(queue, dedupe), bytes: RowKey(.messageID, id.number).bytes)
         set(RowKey(.dedupeOrder, queue.number).followed(by: id.number), bytes: Array(dedupe.utf8))
@@ -272,15 +276,15 @@ extension Coordination {
         (queue.tickTimer, queue.dropTimer) = (0, 0)
     }
 
-    /// The time of all messages begins anew; the caller stores the queue.
+    /// Restarts the retention period of all messages. The caller stores the queue.
     mutating func restartRetention(of queue: inout Queue) {
         stopTicks(of: &queue)
         queue.firstTick = queue.tick
         if queue.count > 0 { startTicks(of: &queue) }
     }
 
-    /// Drops what was there for the whole retention: for all ticks after the one that it came in. Stores the
-    /// queue.
+    /// Drops the messages that have been queued for a full retention period after the tick in which they
+    /// arrived. Stores the queue.
     private mutating func dropOld(of queue: inout Queue) {
         let keys = keys(.messages(queue), limit: Limits.sweepCount)
         var count = 0
@@ -298,9 +302,9 @@ extension Coordination {
         set(queue)
     }
 
-    // MARK: - Removal of everything
+    // MARK: - Purging and deletion
 
-    /// Removes all messages and stores the queue; returns how many there were.
+    /// Removes all messages and stores the queue. Returns the number of messages.
     mutating func purge(_ queue: inout Queue) -> Int {
         let count = queue.count
         guard count > 0 else { return 0 }
@@ -311,7 +315,7 @@ extension Coordination {
         return count
     }
 
-    /// Removes a queue; returns how many messages there were.
+    /// Removes a queue. Returns the number of messages that it had.
     mutating func delete(_ queue: Queue) -> Int {
         var queue = queue
         let count = queue.count
@@ -329,7 +333,7 @@ extension Coordination {
         sweep(queue.batch)
     }
 
-    /// Removes rows of a batch that was given up, and goes on in a later command if there are more.
+    /// Removes rows of a discarded batch, and schedules a later command if more remain.
     private mutating func sweep(_ batch: UInt64) {
         var left = Limits.sweepCount
         for kind in [RowKind.readyMessage, .messageBody, .message] {
@@ -364,7 +368,7 @@ extension Coordination {
 
     // MARK: - Timers
 
-    /// A timer has run out, which is taken out already.
+    /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: QueueTimer, at time: WallTime) {
         switch timer {
         case .message(let batch, let number):

@@ -1,10 +1,10 @@
 import Primitives
 
-// Messages in transactions. Like all steps they are looked at before anything is changed, so that a message
-// is acknowledged, and another one enqueued, together with the writes of the transaction or not at all.
+// Queue steps in transactions. Like all steps, they are validated before anything changes, so acknowledging
+// and enqueueing are atomic with the transaction's writes.
 
 extension Transaction.Step {
-    /// Whether it changes a queue and no key.
+    /// Whether the step changes a queue instead of a key.
     var isAboutQueue: Bool {
         switch self {
         case .enqueue, .acknowledge: true
@@ -14,7 +14,7 @@ extension Transaction.Step {
 }
 
 extension Keyspace {
-    /// The first step that can't be done to its queue after those before it, and why.
+    /// Returns the index and rejection of the first queue step that would fail after the steps before it.
     func queueRefusal(of steps: [Transaction.Step]) -> (place: Int, StepRefusal)? {
         var (receipts, added): (Set<Receipt>, [String: Int]) = ([], [:])
         for (place, step) in steps.enumerated() {
@@ -37,7 +37,7 @@ extension Keyspace {
         return nil
     }
 
-    /// Carries out what changes queues, in the order of the steps. None of it is refused.
+    /// Applies the queue steps in order. They have already been validated.
     mutating func carryOutQueues(
         _ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]
     ) {

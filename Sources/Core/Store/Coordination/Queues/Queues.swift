@@ -1,18 +1,17 @@
 package import Primitives
 
-// Queues of messages that are handed out at least once. Whoever receives a message has it for itself until
-// its visibility ends: it is acknowledged within that time, or handed out again, in its old place.
+// Message queues with at-least-once delivery. A received message is hidden from other consumers until its
+// visibility timeout ends. If it is not acknowledged by then, it returns to its old position.
 //
-// The contents of a queue stand under a number of their own, its batch. Purging and deleting only give the
-// queue another batch, or none: at once nothing of the old one is seen any more, and its rows are removed
-// little by little.
+// A queue's messages are stored under a separate number, its batch. Purging or deleting a queue only replaces
+// or removes that number. The old messages disappear immediately, and their rows are removed incrementally.
 
-/// How a queue treats its messages. Lengths of time are in milliseconds.
+/// A queue's configuration. Durations are in milliseconds.
 package struct QueueSettings: Fielded, Equatable {
-    /// In which order messages are handed out.
+    /// The delivery order.
     package enum Order: UInt8, WordValue {
         case fifo = 1
-        /// Greater priorities first, those of one priority in the order in which they were enqueued.
+        /// Higher priorities first, and FIFO within one priority.
         case priority = 2
     }
 
@@ -20,34 +19,36 @@ package struct QueueSettings: Fielded, Equatable {
     package var maximumAttempts: UInt32 = 0
     package var deadLetter: String?
     package var maximumLength = 100_000
-    /// Messages are dropped at most a sixteenth of that later.
+    /// Messages are dropped after this time, plus at most a sixteenth of it.
     package var retention: Int64 = 0
     package var order = Order.fifo
     package init() {}
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
         let span = Limits.queueMilliseconds
-        try f("visibility_ms", &visibility, .span(1...span), "How long a message is its receiver's")
+        try f("visibility_ms", &visibility, .span(1...span), "How long a received message is hidden")
         try f(
             "max_attempts", &maximumAttempts, .number(0...1_000_000),
-            "After so many a message is dead; 0: never")
-        try f("dead_letter", &deadLetter, .name, "The queue of dead messages; null: they are dropped")
-        try f("max_length", &maximumLength, .number(1...Int64(Limits.queueLength)), "The most messages")
+            "Deliveries before a message is dead-lettered; 0: unlimited")
+        try f("dead_letter", &deadLetter, .name, "The dead-letter queue; null: such messages are dropped")
+        try f(
+            "max_length", &maximumLength, .number(1...Int64(Limits.queueLength)),
+            "The maximum number of messages")
         try f("retention_ms", &retention, .span(0...span), "Older messages are dropped; 0: never")
-        try f("order", &order, .any, "In which order messages are handed out")
+        try f("order", &order, .any, "The order in which messages are delivered")
     }
 }
 
 /// A message to be enqueued.
 public struct NewMessage: Fielded, Equatable {
     package var body: [UInt8] = []
-    /// Greater ones come first, in a queue that is ordered so.
+    /// Higher priorities are delivered first, if the queue is ordered by priority.
     package var priority: UInt8 = 0
-    /// It is not handed out before so many milliseconds.
+    /// The delay before the message can be delivered, in milliseconds.
     package var delay: Int64 = 0
-    /// After so many milliseconds it is dropped; zero: never.
+    /// The message is dropped after this many milliseconds. Zero means never.
     package var timeToLive: Int64 = 0
-    /// A second message with the same id is not enqueued, as long as the queue remembers it.
+    /// A later message with the same dedupe id is not enqueued while the queue still stores that id.
     package var dedupe: String?
     package init() {}
 
@@ -60,18 +61,18 @@ public struct NewMessage: Fielded, Equatable {
     }
 }
 
-/// The right to a message that was received, until its visibility ends.
+/// The handle of a received message. It is valid until the visibility timeout ends.
 public struct Receipt: Hashable, Fielded, TextValue {
-    /// Where the message stands in its queue.
+    /// The message's number in its queue.
     package var message: UInt64 = 0
-    /// Another one each time that the message is handed out.
+    /// A number that changes with each delivery.
     package var number: UInt64 = 0
-    package static let about: String = "what Parley-Receipt said with the message"
+    package static let about: String = "the Parley-Receipt header that came with the message"
 
     package init() {}
     package init(message: UInt64, number: UInt64) { (self.message, self.number) = (message, number) }
 
-    /// Reads what ``description`` gives; nil for any other text.
+    /// Parses the format of ``description``. Returns nil for any other text.
     package init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let message = UInt64(parts[0], radix: 36),
@@ -90,19 +91,19 @@ public struct Receipt: Hashable, Fielded, TextValue {
     }
 }
 
-/// Why a command changed nothing in a queue.
+/// The reason that a queue command was rejected.
 public enum QueueRefusal: Sendable, Equatable {
     /// There is no queue with this name.
     case notFound(String)
-    /// The message of this receipt was acknowledged, dropped or given back, or its visibility has ended.
+    /// The receipt's message was acknowledged, dropped or requeued, or its visibility timeout has ended.
     case receiptExpired(Receipt)
-    /// The queue has as many messages as it takes.
+    /// The queue has reached its maximum length.
     case full(String, length: Int)
-    /// The order of a queue can't be changed while there are messages in it.
+    /// The delivery order cannot be changed while the queue has messages.
     case notEmpty(String)
 }
 
-/// The name of a message, unique in the store.
+/// A message's id, which is unique in the store.
 package struct MessageID: Hashable, TextValue {
     package let number: UInt64
     package init(_ number: UInt64) { self.number = number }
@@ -119,17 +120,17 @@ package struct MessageID: Hashable, TextValue {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { number = try reader.varint() }
 }
 
-/// A message as it is handed out, or looked at.
+/// A message as it is returned by a receive or peek.
 package struct ReceivedMessage: Fielded, Equatable {
     package var id = MessageID(0)
-    /// What entitles its receiver to it; nil if it was only looked at.
+    /// The receipt, or nil for a peek.
     package var receipt: Receipt?
     package var body: [UInt8] = []
-    /// How many times it was handed out, this time counted.
+    /// The number of deliveries, including this one.
     package var attempt: UInt32 = 0
     package var enqueuedAt = WallTime(milliseconds: 0)
     package var priority: UInt8 = 0
-    /// The queue in which it died; nil if it is in the one that it was enqueued in.
+    /// The original queue of a dead-lettered message, and otherwise nil.
     package var source: String?
     package init() {}
 
@@ -144,31 +145,31 @@ package struct ReceivedMessage: Fielded, Equatable {
     }
 }
 
-/// A queue as it stands in the state.
+/// The stored state of a queue.
 package struct Queue: Fielded, Equatable, Coded {
     package internal(set) var name = "", settings = QueueSettings()
-    /// How many messages can be handed out now, are with a receiver, and are held back.
+    /// The number of messages in each state.
     package internal(set) var ready = 0, inFlight = 0, delayed = 0
-    /// How many messages have used up their attempts since the queue was made; how many of them were dropped,
-    /// since there was no queue for them; and how many were dropped because of their age.
+    /// Totals since the queue was created: messages that used all their attempts, those of them dropped for
+    /// lack of a dead-letter queue, and messages that expired.
     package internal(set) var dead: UInt64 = 0, dropped: UInt64 = 0, expired: UInt64 = 0
     package internal(set) var createdAt = WallTime(milliseconds: 0)
 
-    /// A queue that is made anew under the same name has another.
+    /// Distinguishes the queue from earlier ones with the same name.
     var number: UInt64 = 0
-    /// The number that its messages stand under.
+    /// The number that the queue's messages are stored under.
     var batch: UInt64 = 0
-    /// How many dedupe ids are remembered.
+    /// The number of stored dedupe ids.
     var idCount = 0
-    /// Counts the sixteenths of the retention that have passed while there were messages.
+    /// The number of sixteenths of the retention period that have passed while the queue had messages.
     var tick: UInt64 = 0
-    /// Messages of earlier ticks are counted as of this one.
+    /// Messages from earlier ticks are treated as if they arrived in this one.
     var firstTick: UInt64 = 0
-    /// The timers of the next tick, and after which more messages are dropped; zero if none runs.
+    /// The timers of the next tick and of the next round of dropping messages. Zero if not running.
     var tickTimer: UInt64 = 0, dropTimer: UInt64 = 0
     package init() {}
 
-    /// How many messages it has.
+    /// The total number of messages.
     package var count: Int { ready + inFlight + delayed }
 
     package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -191,7 +192,7 @@ package struct Queue: Fielded, Equatable, Coded {
     }
 }
 
-/// A message's row; its body has one of its own, which is never written again.
+/// A message's row. The body is in a separate row that is never rewritten.
 struct QueuedMessage: Fielded, Equatable, Coded {
     enum State: Sendable, Equatable {
         case ready
@@ -204,9 +205,9 @@ struct QueuedMessage: Fielded, Equatable, Coded {
     var priority: UInt8 = 0
     var attempts: UInt32 = 0
     var enqueuedAt = WallTime(milliseconds: 0)
-    /// The queue's tick when it came in.
+    /// The queue's tick when the message arrived.
     var tick: UInt64 = 0
-    /// The timer of its time to live; zero if it has none.
+    /// The time-to-live timer, or zero if there is none.
     var endTimer: UInt64 = 0
     var source: String?
 
@@ -245,41 +246,41 @@ extension QueuedMessage.State: Coded {
     }
 }
 
-/// What happens to a queue when a timer has run out.
+/// The target of a queue timer.
 enum QueueTimer: Equatable, Sendable {
-    /// The delay or the visibility of a message ends.
+    /// A message's delay or visibility timeout ends.
     case message(batch: UInt64, number: UInt64)
-    /// A message has lived its time.
+    /// A message's time to live expires.
     case end(batch: UInt64, number: UInt64)
-    /// A sixteenth of the retention has passed.
+    /// A sixteenth of the retention period has passed.
     case tick(batch: UInt64)
-    /// There were more old messages than one command drops.
+    /// Continues dropping old messages where the previous command stopped.
     case drop(batch: UInt64)
-    /// There were more rows of a given up batch than one command removes.
+    /// Continues removing the rows of a discarded batch.
     case sweep(batch: UInt64)
-    /// There were more dedupe ids of a deleted queue than one command removes.
+    /// Continues removing the dedupe ids of a deleted queue.
     case sweepIDs(queue: UInt64)
 }
 
 extension Limits {
-    /// Whether a text can be a dedupe id: 1 to ``dedupeBytes`` bytes.
+    /// Returns whether a dedupe id is valid: 1 to ``dedupeBytes`` bytes.
     public static func isDedupeID(_ id: String) -> Bool { 1...dedupeBytes ~= id.utf8.count }
-    /// No message is longer than this, in bytes.
+    /// The maximum size of a message in bytes.
     public static let messageBytes = 256 << 10
-    /// A dedupe id is no longer than this, in bytes.
+    /// The maximum length of a dedupe id in bytes.
     public static let dedupeBytes = 128
-    /// A queue remembers so many dedupe ids, the newest.
+    /// The number of most recent dedupe ids that a queue stores.
     public static let dedupeCount = 10_000
-    /// The greatest length that a queue may be given.
+    /// The upper limit of a queue's configurable length.
     public static let queueLength = 1_000_000
-    /// No command receives more messages than this.
+    /// The maximum number of messages that one command receives.
     public static let receiveCount = 100
-    /// No command receives more bytes than this, unless a single message has more.
+    /// The maximum number of bytes that one command receives, unless a single message is larger.
     public static let receiveBytes = 1 << 20
-    /// No length of time of a queue or its messages is greater, in milliseconds: 365 days.
+    /// The upper limit of all queue and message durations in milliseconds: 365 days.
     public static let queueMilliseconds: Int64 = 365 * 86_400_000
-    /// No command removes more rows of a queue than about this.
+    /// The approximate maximum number of rows that one command sweeps.
     static let sweepCount = 512
-    /// Into so many ticks the retention is divided.
+    /// The number of ticks per retention period.
     static let ticks: UInt64 = 16
 }

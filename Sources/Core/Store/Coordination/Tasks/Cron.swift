@@ -1,14 +1,14 @@
 public import Primitives
 
-// Times of the calendar that come again and again, as crontab(5) tells them, in UTC.
+// Cron expressions as defined by crontab(5), evaluated in UTC.
 
-/// Minutes at which something happens, as in `*/5 8-18 * * mon-fri`.
+/// A cron expression, such as `*/5 8-18 * * mon-fri`.
 ///
-/// Five fields: minute, hour, day of month, month, day of week. As crontab(5) has it: "If both fields are
-/// restricted (i.e., do not contain the "*" character), the command will be run when either field matches the
-/// current time"; else a day has to match both.
+/// It has five fields: minute, hour, day of month, month and day of week. As crontab(5) specifies, "If both
+/// fields are restricted (i.e., do not contain the "*" character), the command will be run when either field
+/// matches the current time". Otherwise a day must match both day fields.
 public struct Cron: Sendable, Equatable {
-    /// One of the five.
+    /// A field of a cron expression.
     public enum Field: String, CaseIterable, Sendable {
         case minute
         case hour
@@ -16,7 +16,7 @@ public struct Cron: Sendable, Equatable {
         case month
         case weekday = "day of week"
 
-        /// The numbers that it takes. Sunday is 0, and 7 as well.
+        /// The valid values. Sunday is both 0 and 7.
         var range: ClosedRange<Int> {
             switch self {
             case .minute: 0...59
@@ -27,7 +27,7 @@ public struct Cron: Sendable, Equatable {
             }
         }
 
-        /// Names for its numbers, beginning with the least.
+        /// The names of the values, starting with the lowest.
         var names: [String] {
             switch self {
             case .minute, .hour, .day: []
@@ -38,23 +38,23 @@ public struct Cron: Sendable, Equatable {
         }
     }
 
-    /// Why a text tells no times.
+    /// An error in parsing a cron expression.
     public enum Mistake: Error, Equatable, Sendable {
-        /// There are so many fields, not five.
+        /// The expression has this number of fields instead of five.
         case fieldCount(Int)
-        /// This field makes no sense, for this reason.
+        /// A field is invalid for the given reason.
         case field(Field, String)
-        /// There is no such word in place of the fields.
+        /// The `@` shorthand is unknown.
         case word(String)
-        /// There are no such days, as in 30 February.
+        /// No date matches, as with 30 February.
         case neverFires
     }
 
-    /// The text that it was made of.
+    /// The original expression.
     public let text: String
-    /// The numbers of each field, as bits.
+    /// The matching values of each field, as a bit set.
     private let sets: [UInt64]
-    /// Whether a day needs to match one of its two fields only.
+    /// Whether a day needs to match only one of the two day fields.
     private let takesEitherDay: Bool
 
     private static let words = [
@@ -65,7 +65,7 @@ public struct Cron: Sendable, Equatable {
     /// A placeholder that never fires, for the decoder to overwrite.
     init() { (text, sets, takesEitherDay) = ("", Field.allCases.map { _ in 0 }, false) }
 
-    /// Reads five fields, or a word for them.
+    /// Parses five fields, or a shorthand such as `@daily`.
     public init(_ text: String) throws(Mistake) {
         var fields = text
         if text.hasPrefix("@") {
@@ -90,10 +90,10 @@ public struct Cron: Sendable, Equatable {
             var step = 1
             if halves.count == 2 {
                 guard let number = number(halves[1]), number > 0 else {
-                    throw .field(field, "'\(part)' has no step that is a number from 1 on")
+                    throw .field(field, "the step in '\(part)' must be a positive number")
                 }
                 guard halves[0] == "*" || halves[0].contains("-") else {
-                    throw .field(field, "'\(part)' has a step without * or a range before it")
+                    throw .field(field, "the step in '\(part)' must follow * or a range")
                 }
                 step = number
             }
@@ -122,10 +122,13 @@ public struct Cron: Sendable, Equatable {
         let place = field.names.firstIndex(of: text.lowercased())
         let number = place.map { $0 + field.range.lowerBound } ?? number(text)
         guard let number, field.range.contains(number) else {
-            let names = field.names.isEmpty ? "" : ", nor one of \(field.names.joined(separator: ", "))"
+            let names = field.names.isEmpty ? "" : " or one of \(field.names.joined(separator: ", "))"
             throw .field(
                 field,
-                "'\(text)' is no number from \(field.range.lowerBound) to \(field.range.upperBound)\(names)")
+                """
+                '\(text)' is not a number from \(field.range.lowerBound) to \(field.range.upperBound)\(names)
+                """
+            )
         }
         return number
     }
@@ -141,8 +144,8 @@ public struct Cron: Sendable, Equatable {
         return sets[place] & 1 << UInt64(number) != 0
     }
 
-    /// Whether there is such a day in any year. Each date but 29 February comes on all days of the week
-    /// within some years, and that one within 40.
+    /// Whether any date matches. The weekday can be ignored: every date falls on each weekday within a few
+    /// years, and 29 February within 40.
     private var fires: Bool {
         takesEitherDay
             || (1...12).contains { month in
@@ -150,7 +153,7 @@ public struct Cron: Sendable, Equatable {
             }
     }
 
-    /// The first such minute after a time; nil only after the year 9999.
+    /// Returns the first matching minute after `time`, or nil beyond the year 9999.
     public func next(after time: WallTime) -> WallTime? {
         guard 0..<253_402_300_800_000 ~= time.milliseconds else { return nil }
         let first = Int(time.milliseconds / 60_000) + 1
@@ -171,7 +174,7 @@ public struct Cron: Sendable, Equatable {
         return takesEitherDay ? day || weekday : day && weekday
     }
 
-    /// The first minute of a day, from one on.
+    /// Returns the first matching minute of a day at or after `start`.
     private func minute(from start: Int) -> Int? {
         for hour in start / 60..<24 where has(hour, .hour) {
             let minutes = sets[0] & ~0 << UInt64(hour == start / 60 ? start % 60 : 0)
@@ -180,7 +183,7 @@ public struct Cron: Sendable, Equatable {
         return nil
     }
 
-    /// How many days a month has at most.
+    /// Returns the maximum number of days in a month.
     private static func longest(_ month: Int) -> Int {
         switch month {
         case 2: 29
@@ -191,13 +194,13 @@ public struct Cron: Sendable, Equatable {
 }
 
 extension Limits {
-    /// What tells the times of a schedule is no longer than this, in bytes.
+    /// The maximum length of a cron expression in bytes.
     public static let cronBytes = 1_024
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
-// With what the text was understood as, so that all versions of this program go by the same times.
+// The parsed fields are stored with the text, so that all releases compute the same times.
 extension Cron: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         text = try reader.string()

@@ -1,20 +1,20 @@
 public import Primitives
 
-// Tasks that are added again and again. When is decided by the log's time, which never goes back: so no
-// minute comes twice, whoever leads and whatever clock was set. One timer for all schedules makes somebody
-// look: when the next one is due by what is known, and every minute, since clocks are set forward, too, and
-// nobody measures while all nodes are down.
+// Schedules add tasks periodically. They follow the log time, which is monotonic, so no minute fires twice
+// across leader or clock changes. One timer serves all schedules. It fires when the next one is expected to
+// be due, and at least every minute, because clocks can jump forward and timers do not run while all nodes
+// are down.
 
-/// Which task is added when.
+/// The definition of a schedule: a task and the times at which to add it.
 public struct SchedulePlan: Sendable, Equatable {
-    /// When.
+    /// The times at which the task is added.
     public var times: Cron
-    /// Which.
+    /// The task to add.
     public var task: NewTask
-    /// Whether none is added as long as the last one is not finished.
+    /// Whether a run is skipped while the previous task is unfinished.
     public var skipsOverlap: Bool
 
-    /// Makes a plan.
+    /// Creates a plan.
     public init(_ times: Cron, _ task: NewTask, skipsOverlap: Bool = false) {
         self.times = times
         self.task = task
@@ -22,37 +22,37 @@ public struct SchedulePlan: Sendable, Equatable {
     }
 }
 
-/// A schedule as it stands in the state.
+/// The stored state of a schedule.
 public struct Schedule: Sendable, Equatable {
     /// A task that a schedule added.
     public struct Added: Sendable, Equatable {
         package let task: TaskID
-        /// The log's time when it was added.
+        /// The log time at which the task was added.
         public let time: WallTime
     }
 
-    /// Under what it is known.
+    /// The schedule's name.
     public let name: String
-    /// What it does.
+    /// The schedule's definition.
     public internal(set) var plan: SchedulePlan
-    /// When it is due next, by the log's clock.
+    /// The log time of the next run.
     public internal(set) var next: WallTime
-    /// What it added last.
+    /// The most recently added task.
     public internal(set) var last: Added?
-    /// How many times nothing was added, since the last task was not finished or there was no room.
+    /// The number of runs that were skipped, because the previous task was unfinished or there was no space.
     public internal(set) var skipped: UInt64 = 0
 }
 
 extension Limits {
-    /// So many schedules there may be.
+    /// The maximum number of schedules.
     public static let schedules = 10_000
-    /// The payload of a schedule's tasks is no longer than this, in bytes.
+    /// The maximum size of a scheduled task's payload in bytes.
     public static let schedulePayloadBytes = 64 << 10
-    /// So many schedules add their tasks in one command; the others follow at once.
+    /// The maximum number of schedules that fire in one command. The rest follow immediately.
     static let schedulesPerCommand = 64
-    /// The log's time is looked at this often at least while there are schedules, in milliseconds.
+    /// The maximum interval between checks for due schedules, in milliseconds.
     static let scheduleMilliseconds: Int64 = 60_000
-    /// Not more often than this if their time has not come when it should have: a clock was set back.
+    /// The minimum interval after a check that found nothing due, which happens when a clock was set back.
     static let earlyScheduleMilliseconds: Int64 = 250
 }
 
@@ -66,7 +66,7 @@ extension RowKey {
 extension Coordination {
     func schedule(_ name: String) -> Schedule? { value(RowKey(.schedule, name)) }
 
-    /// The name of the schedule that is due next, and when.
+    /// The name and due time of the next schedule to run.
     var nextSchedule: (name: String, time: Int64)? {
         first(RowKey(.dueSchedule)).map { key, _ in
             let time = key.bytes.dropFirst().prefix(8).reduce(0) { $0 << 8 | Int64($1) }
@@ -85,13 +85,13 @@ extension Coordination {
         remove(RowKey(.schedule, schedule.name))
     }
 
-    /// The schedule that is due at a time and was so first.
+    /// Returns the earliest schedule that is due at `time`.
     fileprivate func dueSchedule(at time: WallTime) -> Schedule? {
         guard let next = nextSchedule, next.time <= time.milliseconds else { return nil }
         return schedule(next.name)
     }
 
-    /// Starts the timer of all schedules anew, or ends it if there are none.
+    /// Restarts the shared schedule timer, or stops it if there are no schedules.
     mutating func armSchedules(at time: WallTime, least: Int64 = 1) {
         let row = RowKey(.scheduleTimer)
         if let timer = value(row, as: ScheduleTimer.self) { disarm(timer.number) }
@@ -107,9 +107,8 @@ extension Coordination {
 }
 
 extension Coordination {
-    /// The log's time was ahead of `time` by `error` milliseconds: schedules are due again from then on. What
-    /// a schedule did for a time that has not come yet it does not do again, unless it has missed others
-    /// since.
+    /// Recomputes the due times after the log time was set back by `error` milliseconds to `time`. A run that
+    /// already happened early is not repeated, unless the schedule missed other runs in between.
     mutating func turnBackSchedules(to time: WallTime, by error: Int64) {
         var schedules: [Schedule] = []
         forEach(RowKey(.schedule)) { _, value in
@@ -136,8 +135,8 @@ extension Coordination {
 }
 
 extension Keyspace {
-    /// The timer of schedules has run out: those that are due add their tasks. Of several times that a
-    /// schedule missed only the latest counts.
+    /// Handles the schedule timer by adding the tasks of all due schedules. Several missed runs add only one
+    /// task.
     mutating func fireSchedules() {
         var count = 0
         while count < Limits.schedulesPerCommand, let schedule = coordination.dueSchedule(at: lastTime) {
@@ -155,7 +154,8 @@ extension Keyspace {
         guard let next = schedule.plan.times.next(after: time) else { return coordination.remove(due) }
         schedule.next = next
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
-        // No node admits these tasks, so the state itself has to know that memory is full.
+        // These tasks bypass the nodes' admission control, so the state machine must check for full memory
+        // itself.
         if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
             case .added(let id, _, _)? = try? AddTask(schedule.plan.task).carryOut(in: &self, for: .none)
         {
@@ -166,10 +166,10 @@ extension Keyspace {
         coordination.set(schedule)
     }
 
-    /// The schedule with this name, nil if there is none.
+    /// Returns the schedule with this name, or nil if there is none.
     public func schedule(_ name: String) -> Schedule? { coordination.schedule(name) }
 
-    /// Schedules in the order of their names, from the one after `cursor` on.
+    /// Returns schedules in name order, starting after `cursor`.
     public func schedules(after cursor: String? = nil, limit: Int) -> [Schedule] {
         var schedules: [Schedule] = []
         coordination.forEach(RowKey(.schedule), after: cursor.map { RowKey(.schedule, $0) }) { _, value in
@@ -181,7 +181,7 @@ extension Keyspace {
     }
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension SchedulePlan: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {

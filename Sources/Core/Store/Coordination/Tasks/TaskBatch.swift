@@ -1,40 +1,39 @@
 package import Primitives
 
-// Many tasks in one command: all of them are added, or none. They may come after each other, in any order of
-// the list; a circle among them can't be made.
+// Adds many tasks atomically in one command. They may depend on each other in any list order, but not in a
+// cycle.
 
-/// Tasks that are added together, or not at all.
+/// A list of tasks that are added atomically.
 public struct TaskBatch: Sendable, Equatable {
-    /// One of them.
+    /// A task in a batch.
     public struct Item: Sendable, Equatable {
-        /// The task; what is in its `after` exists already.
+        /// The task. Its own `after` list refers to tasks that already exist.
         public var task: NewTask
-        /// The places in the list of others that it comes after; sorted, each once.
+        /// The indices of the batch items that this one depends on, sorted and unique.
         public var after: [Int]
 
-        /// Makes one.
+        /// Creates an item.
         public init(_ task: NewTask, after: [Int] = []) {
             self.task = task
             self.after = after
         }
     }
 
-    /// Tasks none of which could ever begin: each comes after the next one, and the last after the first.
+    /// A dependency cycle: each task depends on the next, and the last on the first.
     public struct Circle: Error, Equatable {
-        /// Their places in the list.
+        /// The indices of the tasks in the batch.
         public let places: [Int]
     }
 
-    /// The tasks, in the order in which they are answered.
+    /// The tasks, in request order.
     public let items: [Item]
-    /// Their places in an order in which each comes after what it waits for (Kahn, "Topological sorting of
-    /// large networks", 1962).
+    /// The item indices in topological order (Kahn, "Topological sorting of large networks", 1962).
     let order: [Int]
 
     /// An empty placeholder for the decoder to overwrite.
     init() { (items, order) = ([], []) }
 
-    /// Makes a list, unless there is a circle in it. Items name only places that there are.
+    /// Creates a batch, or throws if it has a dependency cycle. All indices in the items must be valid.
     public init(_ items: [Item]) throws(Circle) {
         var blockers = items.map(\.after.count)
         var dependents = [[Int]](repeating: [], count: items.count)
@@ -56,7 +55,8 @@ public struct TaskBatch: Sendable, Equatable {
         (self.items, self.order) = (items, order)
     }
 
-    /// Whatever is still blocked comes after something that is, too: who follows that comes round.
+    /// Finds a cycle. Every blocked item depends on another blocked item, so following those dependencies
+    /// must loop.
     private static func circle(in items: [Item], blockers: [Int]) -> [Int] {
         var path: [Int] = []
         var next = blockers.firstIndex { $0 > 0 }
@@ -70,20 +70,20 @@ public struct TaskBatch: Sendable, Equatable {
 }
 
 extension Limits {
-    /// No list has more tasks.
+    /// The maximum number of tasks in a batch.
     public static let taskBatch = 1_000
 }
 
-/// What became of a task that was to be added.
+/// The result of adding one task.
 public struct AddedTask: Sendable, Equatable {
     package let id: TaskID
-    /// How it stands.
+    /// The task's state.
     public let state: TaskState
-    /// Whether it was added now; else its dedupe id was known.
+    /// False if a task with the same dedupe id already existed.
     public let isNew: Bool
 }
 
-// MARK: - Binary form
+// MARK: - Binary encoding
 
 extension TaskBatch: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {

@@ -1,44 +1,45 @@
-// Tasks as local states and steps.
+// The state machine specification of a task.
 
 public import Primitives
 
-/// A task in its life.
+/// The lifecycle state of a task.
 public enum TaskState: String, SpecifiedState {
-    /// There is none with this id.
+    /// No task has this id.
     case absent
-    /// It is held back.
+    /// The task waits for its start time or its dependencies.
     case waiting
-    /// It can be claimed.
+    /// The task can be claimed.
     case ready
-    /// A worker has it.
+    /// A worker has claimed the task.
     case claimed
-    /// It was done.
+    /// The task succeeded.
     case completed
-    /// It was given up.
+    /// The task failed permanently.
     case failed
-    /// It was called off.
+    /// The task was cancelled.
     case cancelled
 
-    /// What it means.
+    /// A description of the state.
     public var meaning: String {
         switch self {
-        case .absent: "there is no task with this id, or it was finished long ago and forgotten"
-        case .waiting: "its time has not come, or a task that it comes after is not completed"
-        case .ready: "it can be claimed"
-        case .claimed: "a worker has it, with a fencing token greater than all before, until a timer ends"
-        case .completed: "it was done; it is never handed out again"
-        case .failed: "it was given up: a dead letter, kept with its payload and the reason"
-        case .cancelled: "it was called off"
+        case .absent: "no task has this id, or it finished and is no longer retained"
+        case .waiting: "the task's start time has not come, or a dependency has not completed"
+        case .ready: "the task can be claimed"
+        case .claimed:
+            "a worker holds a claim until it times out, with a fencing token greater than all earlier ones"
+        case .completed: "the task succeeded and is never claimed again"
+        case .failed: "the task failed permanently: a dead letter, kept with its payload and the reason"
+        case .cancelled: "the task was cancelled"
         }
     }
 
-    /// Nothing is there until it is added.
+    /// A task does not exist until it is added.
     public static var initial: TaskState { .absent }
 
-    /// Whether nothing more becomes of it.
+    /// Whether this is a terminal state.
     public var isFinal: Bool { [.completed, .failed, .cancelled].contains(self) }
 
-    /// Its place among all.
+    /// The state's number in the binary encoding and in `TaskCounts`.
     var place: Int {
         switch self {
         case .absent: 0
@@ -52,7 +53,7 @@ public enum TaskState: String, SpecifiedState {
     }
 }
 
-/// What changes a task.
+/// The cause of a task's state transition.
 public enum TaskCause: String, SpecifiedCause {
     case added
     case due
@@ -68,26 +69,27 @@ public enum TaskCause: String, SpecifiedCause {
     case cancelled
     case forgotten
 
-    /// What has to be so.
+    /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .added: "it was added: ready unless it has to wait for its time or for other tasks"
-        case .due: "its time has come and all tasks that it comes after are completed"
-        case .claimed: "a worker that has all its labels, and room, asked for its kind, and it was first"
-        case .completed: "who holds the present claim said that it is done"
-        case .retried: "who holds the present claim said that it failed, and attempts are left"
-        case .givenUp: "who holds the present claim said that it failed for good or for the last time"
-        case .released: "who holds the present claim gave it back: the attempt does not count"
-        case .withdrawn: "the claim's request was given up before its answer was taken"
-        case .timedOut: "the claim's time was over, measured by the leader; failed if no attempts are left"
-        case .workerGone: "the lease of its worker has ended; failed if no attempts are left"
-        case .dependencyFailed: "a task that it comes after failed or was cancelled"
-        case .cancelled: "it was called off"
-        case .forgotten: "it was finished long ago, or many others were after it"
+        case .added: "the task was added: it is ready unless it must wait for its start time or dependencies"
+        case .due: "the start time has come and all dependencies have completed"
+        case .claimed:
+            "the task was next for a worker that requested its kind and has its labels and free capacity"
+        case .completed: "the holder of the current claim reported success"
+        case .retried: "the holder of the current claim reported a failure, and attempts remain"
+        case .givenUp: "the holder of the current claim reported a final failure, or no attempts remain"
+        case .released: "the holder of the current claim released it: the attempt does not count"
+        case .withdrawn: "the claim request was abandoned before the client received the response"
+        case .timedOut: "the claim timed out on the leader's clock; the task fails if no attempts remain"
+        case .workerGone: "the worker's lease ended; the task fails if no attempts remain"
+        case .dependencyFailed: "a dependency failed or was cancelled"
+        case .cancelled: "the task was cancelled"
+        case .forgotten: "the retention period ended, or newer finished tasks displaced it"
         }
     }
 
-    /// From which states to which it leads.
+    /// The transitions that this cause allows.
     public var steps: [SpecifiedStep<TaskState>] {
         switch self {
         case .added: [.init(.absent, .ready), .init(.absent, .waiting)]
@@ -106,7 +108,7 @@ public enum TaskCause: String, SpecifiedCause {
 }
 
 extension AlgorithmSpecification {
-    /// Work that is claimed.
+    /// The specification of tasks that workers claim.
     public static let task = AlgorithmSpecification(
         "task", title: "Tasks: claimed by one worker at a time, finished once", purpose: .coordination,
         subject: "each task",

@@ -1,7 +1,6 @@
 package import Primitives
 
-// The binary forms of tasks: their commands, their rows and their timers. Codes are never given to anything
-// else.
+// The binary encodings of task commands, rows and timers. Codes must never be reused.
 
 extension TaskID: Coded {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self.init(try reader.varint()) }
@@ -56,14 +55,14 @@ extension Fields {
 }
 
 extension ByteReader {
-    /// Names in their order, each once.
+    /// Reads a list of names, which must be sorted and unique.
     fileprivate mutating func names(_ most: Int) throws(ByteReaderError) -> [String] {
         var names: [String] = []
         try sortedNames("labels", &names, maxCount: most)
         return names
     }
 
-    /// Ids in their order, each once.
+    /// Reads a list of task ids, which must be sorted and unique.
     fileprivate mutating func taskIDs() throws(ByteReaderError) -> [TaskID] {
         let count = try count()
         guard count <= Limits.taskDependencies else { throw .malformed }
@@ -191,12 +190,12 @@ extension TaskLane: Coded {
     }
 }
 
-/// A finished task among all that are kept.
+/// An entry in the index of finished tasks.
 struct FinishedTask: Coded, Equatable, Sendable {
     var task: UInt64
-    /// The tick when it was finished.
+    /// The tick at which the task finished.
     var tick: UInt64
-    /// What its parts have.
+    /// The size of the task's stored data in bytes.
     var bytes: UInt64
 
     init(task: UInt64, tick: UInt64, bytes: UInt64) {
@@ -244,7 +243,7 @@ extension Worker: Coded {
 }
 
 extension TaskTimer {
-    /// Reads what follows the timer's code.
+    /// Reads the fields after the timer's code.
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
         case 60: self = .claim(try reader.varint())
@@ -256,7 +255,7 @@ extension TaskTimer {
         }
     }
 
-    /// Writes the timer's code, 60 to 64, and what follows it.
+    /// Writes the timer's code, 60 to 64, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .claim(let number): writer.form(60, number)

@@ -3,8 +3,8 @@ import Primitives
 // The admission of new tasks, and reads of tasks and workers.
 
 extension Keyspace {
-    /// The task that was added before with the same dedupe id, as long as it is kept. Permissions go by
-    /// kind, so with authentication a task of another kind does not count.
+    /// Returns the retained task with the same dedupe id. Permissions are per kind, so with authentication a
+    /// task of another kind does not count.
     func knownTask(as new: NewTask) -> TaskRecord? {
         guard let dedupe = new.dedupe,
             let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
@@ -15,7 +15,7 @@ extension Keyspace {
         return !isPerKind || task.kind.utf8.elementsEqual(new.kind.utf8) ? task : nil
     }
 
-    /// In how many milliseconds a task may be claimed.
+    /// Returns the number of milliseconds until a task may be claimed.
     func delay(of new: NewTask) -> Int64 {
         switch new.start {
         case .after(let milliseconds): milliseconds
@@ -23,7 +23,7 @@ extension Keyspace {
         }
     }
 
-    /// What speaks against adding all of these tasks; nil for nothing.
+    /// Returns the reason that these tasks cannot all be added, or nil if they can.
     func refusal(of tasks: [NewTask]) -> Refusal? {
         for new in tasks {
             if let unknown = new.after.first(where: { coordination.task($0) == nil }) {
@@ -52,29 +52,29 @@ extension Refusal {
 // MARK: - Reads
 
 extension Keyspace {
-    /// The task with this id, nil if there is none that the reader may see.
+    /// Returns the task with this id, or nil if it does not exist or the reader may not see it.
     public func task(_ id: TaskID) -> TaskRecord? {
         guard let task = coordination.task(id) else { return nil }
         return viewer == nil || allowsReader(Need(.read, .tasks, task.kind)) ? task : nil
     }
 
-    /// What is to be done; nothing for a task that was completed.
+    /// Returns a task's payload. It is empty once the task has completed.
     public func payload(of id: TaskID) -> [UInt8] { coordination.bytes(.part(.payload, of: id)) ?? [] }
 
-    /// What its holder last said of its progress, nil for nothing.
+    /// Returns the last progress report, or nil if there is none.
     public func progress(of id: TaskID) -> [UInt8]? { coordination.bytes(.part(.progress, of: id)) }
 
-    /// Why it last failed, as its holder said, nil for nothing.
+    /// Returns the reason reported for the last failure, or nil if there is none.
     public func reason(of id: TaskID) -> [UInt8]? { coordination.bytes(.part(.reason, of: id)) }
 
-    /// What came of it, nil for nothing.
+    /// Returns a task's result, or nil if there is none.
     public func result(of id: TaskID) -> [UInt8]? { coordination.bytes(.part(.result, of: id)) }
 
-    /// How many tasks there are in each state.
+    /// The number of tasks in each state.
     public var taskCounts: TaskCounts { coordination.taskCounts }
 
-    /// Tasks in the order of their ids, from the one after `cursor` on. Looks at ten thousand at most: if
-    /// `last` is given there may be more after that one.
+    /// Returns tasks in id order, starting after `cursor`. It scans at most 10,000; if `last` is set, more
+    /// may follow it.
     public func tasks(
         in state: TaskState? = nil, kind: String? = nil, after cursor: TaskID? = nil, limit: Int
     ) -> (tasks: [TaskRecord], last: TaskID?) {
@@ -95,18 +95,18 @@ extension Keyspace {
         return (tasks, last)
     }
 
-    /// Whether a claim would hand out a task now.
+    /// Returns whether a claim would get a task now.
     public func hasTask(for worker: String, kinds: [String]) -> Bool {
         coordination.hasTask(for: worker, kinds: kinds)
     }
 
-    /// The worker with this name, nil if it has not made itself known.
+    /// Returns the worker with this name, or nil if it is not registered.
     public func worker(_ name: String) -> Worker? { coordination.worker(name) }
 
-    /// How many tasks a worker has that is known.
+    /// Returns the number of tasks that a registered worker has claimed.
     public func claimCount(of worker: String) -> Int { coordination.claimCount(of: worker) }
 
-    /// The workers that the reader may see in the order of their names, from the one after `cursor` on.
+    /// Returns the workers that the reader may see in name order, starting after `cursor`.
     public func workers(after cursor: String? = nil, limit: Int) -> [Worker] {
         var workers: [Worker] = []
         coordination.forEach(RowKey(.worker), after: cursor.map { RowKey(.worker, $0) }) { _, value in

@@ -1,9 +1,9 @@
 import Primitives
 
-// How tasks end, and how long what is known of them outlives that.
+// Task completion, and the retention of finished tasks.
 
 extension Coordination {
-    /// Ends a task for good, and tells those that come after it.
+    /// Moves a task to a terminal state and notifies its dependents.
     mutating func finish(
         _ task: inout TaskRecord, _ standing: TaskRecord.Standing, _ cause: TaskCause, at time: WallTime
     ) {
@@ -16,13 +16,13 @@ extension Coordination {
     ) {
         task.finishedAt = time
         set(.progress, of: &task, [])
-        // What was done needs no payload any more.
+        // A completed task no longer needs its payload.
         if standing == .completed { set(.payload, of: &task, []) }
         move(&task, to: standing, cause)
         noteEnd(of: task)
     }
 
-    /// A task was finished, and is to be forgotten some day.
+    /// Adds a finished task to the retention index.
     mutating func noteEnd(of task: TaskRecord) {
         leaveLane(of: task)
         var bytes = TaskParts.all.reduce(0) { sum, part in
@@ -42,7 +42,7 @@ extension Coordination {
         if areTooManyFinished { forgetTasks() }
     }
 
-    /// Tells the tasks that come after one that it was completed, or will never be, a bounded number at once.
+    /// Notifies a task's dependents that it succeeded or failed, a bounded number per call.
     mutating func tellDependents(of id: TaskID, succeeded: Bool, at time: WallTime) {
         var work = [(id: id, succeeded: succeeded)]
         var left = Limits.sweepCount
@@ -72,26 +72,26 @@ extension Coordination {
         }
     }
 
-    // MARK: - Forgetting
+    // MARK: - Retention
 
     mutating func armTick() -> UInt64 {
         arm(
             .task(.tick), milliseconds: Limits.finishedTaskMilliseconds / Int64(Limits.finishedTaskTicks))
     }
 
-    /// About the memory that finished tasks use: each has three rows.
+    /// The approximate memory of finished tasks. Each has three rows.
     var finishedTaskBytes: Int {
         Int(taskCounts.finishedBytes) + taskCounts.finished * 3 * (RowFootprint.rowOverhead + 16)
     }
 
-    /// The budget spares the newest task, whose result a client may be about to read.
+    /// The budget never evicts the newest task, because a client may be about to read its result.
     private var areTooManyFinished: Bool {
         taskCounts.finished > Limits.finishedTasks
             || taskCounts.finishedBytes > UInt64(Limits.finishedTaskBytes)
             || taskCounts.finished > 1 && finishedTaskBytes > budget.finishedTasks
     }
 
-    /// Forgets finished tasks that are too many, too long or too old, a bounded number at once.
+    /// Removes finished tasks that exceed the count, size or age limit, a bounded number per call.
     mutating func forgetTasks() {
         for _ in 0..<Limits.sweepCount {
             guard let oldest = first(RowKey(.finishedTask)) else { return stopTicks() }

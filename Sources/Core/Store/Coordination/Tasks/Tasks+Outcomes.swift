@@ -1,6 +1,6 @@
 package import Primitives
 
-// The binary form of what became of tasks and workers, for those who ask again.
+// The binary encoding of task and worker outcomes, which are stored for retried requests.
 
 extension TaskOutcome: Coded {
     package func encode(into writer: inout ByteWriter) {
@@ -79,7 +79,7 @@ extension ClaimedTask: Coded {
 }
 
 extension TaskRefusal: Coded {
-    /// How the command ended, in a word.
+    /// The rejection's category.
     var verdict: Verdict {
         switch self {
         case .notFound, .workerNotFound, .scheduleNotFound: .notFound

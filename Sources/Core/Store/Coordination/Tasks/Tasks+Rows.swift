@@ -1,19 +1,18 @@
 import Primitives
 
-// The rows of tasks and the changes that they take. Each step costs a few rows, each found in the time that
-// a map with that many rows takes, however many other tasks there are.
+// Task rows and their updates. Each transition touches a few rows, each in logarithmic time.
 
-/// The tasks of one kind that ask for the same labels.
+/// The tasks of one kind that require the same labels.
 struct TaskLane: Sendable, Equatable {
-    /// Its number: tasks that are ready stand under it.
+    /// The number that the lane's ready tasks are indexed under.
     var number: UInt64
-    /// What a worker needs.
+    /// The labels that a worker must have.
     var labels: [String]
-    /// How many unfinished tasks it has; it goes with the last.
+    /// The number of unfinished tasks. The lane is removed when it reaches zero.
     var count: UInt64 = 0
 }
 
-/// What is kept of a task beside its row, in rows of their own.
+/// The fields of a task that are stored in separate rows.
 struct TaskParts: OptionSet, Sendable {
     let rawValue: UInt8
 
@@ -29,20 +28,20 @@ extension RowKey {
         RowKey(.taskPart, id.number).followed(by: UInt64(part.rawValue))
     }
 
-    /// Names hold no control characters: byte 1 parts them.
+    /// Returns a lane's key. Labels cannot contain control characters, so byte 1 separates them.
     static func lane(_ kind: String, _ labels: [String]) -> RowKey {
         RowKey(.taskLane, kind, labels.joined(separator: "\u{1}").utf8)
     }
 
     static func readyTasks(_ lane: UInt64) -> RowKey { RowKey(.readyTask, lane) }
 
-    /// Tasks are handed out in the order of these rows.
+    /// Returns a task's key in the ready index. Tasks are claimed in the order of these keys.
     static func ready(_ task: TaskRecord) -> RowKey {
         readyTasks(task.lane).followed(by: UInt64(UInt8.max - task.priority))
             .followed(by: UInt64(clamping: task.due.milliseconds)).followed(by: task.id.number)
     }
 
-    /// When the task of such a row was due, in milliseconds.
+    /// The due time in a key of the ready index, in milliseconds.
     var dueTime: Int64 { bytes.dropFirst(17).prefix(8).reduce(0) { $0 << 8 | Int64($1) } }
 
     static func dependents(_ id: TaskID) -> RowKey { RowKey(.taskDependent, id.number) }
@@ -54,12 +53,12 @@ extension RowKey {
     /// Used instead if a task of another kind has the id.
     static func taskDedupe(_ id: String, of kind: String) -> RowKey { RowKey(.kindDedupe, kind, id.utf8) }
 
-    /// What is noted of a request that has claimed these tasks.
+    /// Encodes the tasks that a request has claimed, for its `request` row.
     fileprivate static func taskHandout(_ tasks: [UInt64]) -> RowKey {
         tasks.reduce(RowKey(.taskHandout)) { $0.followed(by: $1) }
     }
 
-    /// The tasks that a request has claimed.
+    /// The task numbers in such a key.
     fileprivate var handedOut: [UInt64] {
         stride(from: 1, to: bytes.count, by: 8).map { RowKey(bytes: Array(bytes[$0..<$0 + 8])).lastNumber }
     }
@@ -68,7 +67,7 @@ extension RowKey {
 extension Coordination {
     func task(_ id: TaskID) -> TaskRecord? { value(.task(id)) }
 
-    /// Writes the row of what is known of all tasks, if that is new; there is none if there are no tasks.
+    /// Writes the task counts if they changed. The row is removed when there are no tasks.
     mutating func storeTaskCounts() {
         guard areTaskCountsNew else { return }
         areTaskCountsNew = false
@@ -76,7 +75,8 @@ extension Coordination {
         if taskCounts == TaskCounts() { remove(key) } else { set(key, taskCounts) }
     }
 
-    /// Stores what is said of a task, or that it is nothing. Its own row is the caller's to write.
+    /// Stores one of a task's separate fields, or removes it if `bytes` is empty. The caller stores the
+    /// task's own row.
     mutating func set(_ part: TaskParts, of task: inout TaskRecord, _ bytes: [UInt8]) {
         if !bytes.isEmpty {
             set(.part(part, of: task.id), bytes: bytes)
@@ -86,9 +86,9 @@ extension Coordination {
         }
     }
 
-    // MARK: - Steps
+    // MARK: - Transitions
 
-    /// Leads a task to another standing: all of its rows, its timer and the counts follow.
+    /// Moves a task to a new status and updates its rows, its timer and the counts.
     mutating func move(
         _ task: inout TaskRecord, to standing: TaskRecord.Standing, _ cause: TaskCause
     ) {
@@ -109,7 +109,7 @@ extension Coordination {
                 .task(task.id, worker: holder.0, token: holder.1, from: from, to: task.state, cause)))
     }
 
-    /// Whoever waits for a task of this kind, or of any, may look again.
+    /// Wakes the claims that wait for a task of this kind or of any kind.
     private mutating func tell(_ kind: String) {
         news.append(.changed(RowKey(.taskLane, kind)))
         news.append(.changed(RowKey(.taskLane)))
@@ -120,7 +120,8 @@ extension Coordination {
         if to != .absent { taskCounts[to] += 1 }
     }
 
-    /// Takes a task out of what it stands in; returns who had it.
+    /// Removes the index rows and timer of a task's current status. Returns the worker that had claimed it,
+    /// if any.
     private mutating func leave(_ task: TaskRecord) -> String? {
         switch task.standing {
         case .waiting(let timer, let blockers):
@@ -134,7 +135,7 @@ extension Coordination {
             leave(claim.request, task.id)
             if claim.isRegistered {
                 remove(RowKey(.workerClaim, claim.worker, task.id.number))
-                // It has room again, and may wait for that.
+                // The worker has free capacity again and may be waiting to claim.
                 tell(task.kind)
             }
             return claim.worker
@@ -143,7 +144,7 @@ extension Coordination {
         return nil
     }
 
-    /// A request has a task no more that it has claimed.
+    /// Removes a task from the record of the request that claimed it.
     private mutating func leave(_ request: RequestID, _ task: TaskID) {
         guard let row = row(of: request), row.kind == .taskHandout else { return }
         let rest = row.handedOut.filter { $0 != task.number }
@@ -152,7 +153,7 @@ extension Coordination {
 
     // MARK: - Adding
 
-    /// Adds a task that nothing speaks against, under a number that was given to nothing else.
+    /// Adds a task. The caller has already validated it, and `id` must be unused.
     mutating func addTask(
         _ new: NewTask, id: TaskID? = nil, delay: Int64, at time: WallTime
     ) -> TaskRecord {
@@ -197,7 +198,7 @@ extension Coordination {
         return task
     }
 
-    /// The first standing of a new task.
+    /// Stores a new task in its initial status.
     private mutating func enter(_ task: inout TaskRecord, _ cause: TaskCause) {
         if case .ready = task.standing {
             set(.ready(task))
@@ -226,7 +227,7 @@ extension Coordination {
 
     // MARK: - Claims
 
-    /// Hands out tasks, the first of all lanes that suit.
+    /// Claims the highest-ranked ready tasks from all matching lanes.
     mutating func claimTasks(
         for name: String, kinds: [String], maximum: Int, id: RequestID, at time: WallTime
     ) -> [ClaimedTask] {
@@ -240,7 +241,7 @@ extension Coordination {
         {
             let key = heads[place]
             guard var task = task(TaskID(key.lastNumber)) else {
-                preconditionFailure("a task that is ready does not exist: \(key)")
+                preconditionFailure("the ready index refers to a missing task: \(key)")
             }
             let payload = task.parts.contains(.payload) ? bytes(.part(.payload, of: task.id)) ?? [] : []
             byteCount += payload.count
@@ -267,7 +268,7 @@ extension Coordination {
         return lanes(of: kinds, for: worker).contains { first(.readyTasks($0)) != nil }
     }
 
-    /// The lanes of these kinds, or of all, whose labels a worker has.
+    /// Returns the lanes of these kinds, or of all kinds, for which the worker has the required labels.
     private func lanes(of kinds: [String], for worker: Worker?) -> [UInt64] {
         let labels = Set(worker?.labels ?? [])
         var numbers: [UInt64] = []
@@ -299,7 +300,7 @@ extension Coordination {
             timeout: task.timeout)
     }
 
-    /// Begins the time of a claim anew; returns when it ends.
+    /// Restarts a claim's timeout and returns the new deadline.
     mutating func prolong(_ task: inout TaskRecord, at time: WallTime) -> WallTime? {
         guard case .claimed(var claim) = task.standing else { return nil }
         restartTimer(of: &claim, on: task)
@@ -315,7 +316,8 @@ extension Coordination {
         claim.timer = arm(.task(.claim(task.id.number)), milliseconds: task.timeout)
     }
 
-    /// A claim ends without a word of its holder: the task is ready again in its old place, or given up.
+    /// Ends a claim whose holder did not respond. The task returns to its old position, or fails if no
+    /// attempts remain.
     private mutating func takeBack(_ task: inout TaskRecord, _ cause: TaskCause, at time: WallTime) {
         guard task.attempts < task.maximumAttempts else {
             return finish(&task, .failed(cause == .timedOut ? .timedOut : .workerGone), cause, at: time)
@@ -323,7 +325,8 @@ extension Coordination {
         move(&task, to: .ready, cause)
     }
 
-    /// The present claim's holder could not do it; returns when it is tried again, nil for never.
+    /// Records a failed attempt. Returns the retry delay in milliseconds, or nil if the task failed
+    /// permanently.
     mutating func fail(_ task: inout TaskRecord, isFinal: Bool, at time: WallTime) -> Int64? {
         guard !isFinal, task.attempts < task.maximumAttempts else {
             finish(&task, .failed(.reported), .givenUp, at: time)
@@ -336,13 +339,13 @@ extension Coordination {
         return delay
     }
 
-    /// A claim is undone, as if the task had never been handed out.
+    /// Undoes a claim without counting the attempt.
     mutating func undoClaim(of task: inout TaskRecord, _ cause: TaskCause) {
         task.attempts -= 1
         move(&task, to: .ready, cause)
     }
 
-    /// Whoever sent this request has never seen what it claimed: all of that is ready again.
+    /// Undoes the claims of a request whose response never reached the client.
     mutating func abandonTasks(_ handout: RowKey) -> Bool {
         var count = 0
         for number in handout.handedOut {
@@ -357,10 +360,10 @@ extension Coordination {
 
     func worker(_ name: String) -> Worker? { value(RowKey(.worker, name)) }
 
-    /// How many tasks a worker has.
+    /// Returns the number of tasks that a worker has claimed.
     func claimCount(of worker: String) -> Int { count(RowKey(.workerClaim, worker)) }
 
-    /// A worker goes: its tasks are ready again, or given up. Returns how many there were.
+    /// Removes a worker, and requeues or fails its tasks. Returns the number of tasks.
     @discardableResult mutating func endWorker(_ name: String, at time: WallTime) -> Int {
         guard remove(RowKey(.worker, name)) else { return 0 }
         let claims = keys(RowKey(.workerClaim, name))
@@ -373,7 +376,7 @@ extension Coordination {
         return claims.count
     }
 
-    /// The lease of the worker with this row has ended.
+    /// Removes the worker in this row because its lease has ended.
     mutating func endWorker(_ row: RowKey, at time: WallTime) {
         let name = row.bytes.dropFirst().dropLast()
         endWorker(String(decoding: name, as: UTF8.self), at: time)
@@ -381,7 +384,7 @@ extension Coordination {
 
     // MARK: - Timers
 
-    /// A timer has run out, which is taken out already.
+    /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: TaskTimer, at time: WallTime) {
         switch timer {
         case .claim(let number):
@@ -412,8 +415,8 @@ extension Coordination {
 }
 
 extension RowKey {
-    /// Whether the task of this row is handed out before that of another one, which may be of another lane:
-    /// compares what follows the kind and the lane.
+    /// Returns whether this ready task is claimed before another, possibly in a different lane. It ignores
+    /// the row kind and lane prefix.
     fileprivate func isBefore(_ other: RowKey) -> Bool {
         bytes.dropFirst(9).lexicographicallyPrecedes(other.bytes.dropFirst(9))
     }

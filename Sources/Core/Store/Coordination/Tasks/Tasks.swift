@@ -1,20 +1,20 @@
 public import Primitives
 
-// Tasks that workers claim, with a fencing token: whoever holds the present claim of a task finishes it, and
-// nobody else. A claim ends by itself, so that the task of a worker that died goes to another one.
+// Tasks that workers claim with a fencing token. Only the holder of the current claim can finish a task.
+// Claims time out, so a dead worker's task passes to another worker.
 //
-// Tasks that are ready stand in lanes, one for each kind and set of labels. A claim looks at the first task
-// of each lane that suits the worker, and never at tasks that don't.
+// Ready tasks are grouped in lanes, one per kind and set of labels. A claim examines only the first task of
+// each lane that matches the worker.
 
-/// The name of a task, unique in the store and never given twice.
+/// A task's id. It is unique in the store and never reused.
 public struct TaskID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The number behind it.
+    /// The numeric value.
     public let number: UInt64
 
-    /// Makes it of its number.
+    /// Creates an id from its number.
     public init(_ number: UInt64) { self.number = number }
 
-    /// Reads what ``description`` gives; nil for any other text.
+    /// Parses the format of ``description``. Returns nil for any other text.
     public init?(_ text: some StringProtocol) {
         guard text.hasPrefix("t-"), let number = UInt64(text.dropFirst(2)) else { return nil }
         self.init(number)
@@ -24,125 +24,125 @@ public struct TaskID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// `t-` and the number.
     public var description: String { "t-\(number)" }
 
-    /// Orders by age: the older one is less.
+    /// Orders older tasks first.
     public static func < (a: TaskID, b: TaskID) -> Bool { a.number < b.number }
 }
 
-/// A task to be added.
+/// The parameters of a task to add.
 public struct NewTask: Sendable, Equatable {
-    /// When a task may be claimed at the earliest.
+    /// The earliest time at which a task may be claimed.
     public enum Start: Sendable, Equatable {
-        /// After so many milliseconds; zero: at once.
+        /// After this many milliseconds. Zero means immediately.
         case after(Int64)
-        /// At this time by the log's clock.
+        /// At this log time.
         case at(WallTime)
     }
 
-    /// What kind of work it is: workers ask for kinds.
+    /// The kind of work. Workers claim tasks by kind.
     public var kind: String
-    /// What is to be done, as sent.
+    /// The task's opaque input.
     public var payload: [UInt8]
-    /// A worker needs all of these; sorted, each once.
+    /// The labels that a worker must have, sorted and unique.
     public var labels: [String] = []
-    /// Greater ones come first.
+    /// Tasks with a higher priority are claimed first.
     public var priority: UInt8 = 0
-    /// When it may be claimed at the earliest.
+    /// The earliest time at which the task may be claimed.
     public var start = Start.after(0)
-    /// These have to be completed before; sorted, each once.
+    /// The tasks that must complete first, sorted and unique.
     public var after: [TaskID] = []
-    /// After so many attempts it is given up.
+    /// The task fails after this many attempts.
     public var maximumAttempts: UInt32 = 3
-    /// For how long a claim lasts without a sign of life, in milliseconds.
+    /// How long a claim lasts without a heartbeat, in milliseconds.
     public var timeout: Int64 = 30_000
-    /// A second task with the same id is not added, as long as the first is kept.
+    /// A later task with the same dedupe id is not added while this one is retained.
     public var dedupe: String?
 
-    /// Makes a task.
+    /// Creates a task with default settings.
     public init(kind: String, payload: [UInt8] = []) {
         self.kind = kind
         self.payload = payload
     }
 }
 
-/// The right to finish a task, until its time is over.
+/// A worker's time-limited claim on a task.
 public struct TaskClaim: Sendable, Equatable {
-    /// Greater than all tokens before, of any thing.
+    /// The fencing token. It is greater than all earlier tokens of any resource.
     public internal(set) var token: UInt64
-    /// Whose it is.
+    /// The worker that holds the claim.
     public internal(set) var worker: String
-    /// When it ends by the log's clock, unless it is prolonged. The timer decides, not this.
+    /// The log time at which the claim expires unless it is extended. It is informational; the timer decides.
     public internal(set) var deadline: WallTime
-    /// Ends it.
+    /// The timer that expires the claim.
     public internal(set) var timer: UInt64
-    /// Whether it counts for a worker that is registered, and ends with it.
+    /// Whether the worker is registered. If so, the claim uses its capacity and ends with its registration.
     var isRegistered: Bool
-    /// The request that asked for it.
+    /// The request that made the claim.
     var request: RequestID
 }
 
-/// Why a task failed for good.
+/// The reason that a task failed permanently.
 public enum TaskFailure: Sendable, Equatable {
-    /// Its last holder said so.
+    /// The last worker reported a failure.
     case reported
-    /// The time of its last attempt was over.
+    /// The last attempt timed out.
     case timedOut
-    /// The worker of its last attempt is gone.
+    /// The worker of the last attempt was removed.
     case workerGone
-    /// A task that had to be completed before was not.
+    /// A dependency failed or was cancelled.
     case dependency(TaskID)
 }
 
-/// A task as it stands in the state; its payload and what is reported of it have rows of their own.
+/// The stored state of a task. Its payload, progress and result have their own rows.
 public struct TaskRecord: Sendable, Equatable {
-    /// How it stands with a task, with what belongs to that.
+    /// A task's state with its associated data.
     public enum Standing: Sendable, Equatable {
-        /// It is held back by a timer, unless that is zero, and by so many other tasks.
+        /// The task waits for a timer, if it is nonzero, and for `blockers` dependencies.
         case waiting(timer: UInt64, blockers: UInt32)
-        /// It can be claimed.
+        /// The task can be claimed.
         case ready
-        /// A worker has it.
+        /// A worker has claimed the task.
         case claimed(TaskClaim)
-        /// It was done.
+        /// The task succeeded.
         case completed
-        /// It was given up.
+        /// The task failed permanently.
         case failed(TaskFailure)
-        /// It was called off.
+        /// The task was cancelled.
         case cancelled
     }
 
     package let id: TaskID
-    /// What kind of work it is.
+    /// The kind of work.
     public let kind: String
-    /// What a worker needs.
+    /// The labels that a worker must have.
     public let labels: [String]
-    /// Greater ones come first.
+    /// Tasks with a higher priority are claimed first.
     public let priority: UInt8
-    /// After so many attempts it is given up.
+    /// The task fails after this many attempts.
     public let maximumAttempts: UInt32
-    /// For how long a claim lasts without a sign of life, in milliseconds.
+    /// How long a claim lasts without a heartbeat, in milliseconds.
     public let timeout: Int64
-    /// What had to be completed before.
+    /// The task's dependencies.
     public let after: [TaskID]
-    /// Under what it is recognised if it is added again.
+    /// The id that detects duplicates of the task.
     public let dedupe: String?
-    /// The log's time when it was added.
+    /// The log time at which the task was added.
     public let createdAt: WallTime
-    /// Not before this is it claimed, by the log's clock: its place among others of its priority.
+    /// The earliest log time at which the task can be claimed. It also orders tasks of equal priority.
     public internal(set) var due: WallTime
-    /// How it stands.
+    /// The task's status.
     public internal(set) var standing: Standing
-    /// How many times it was claimed, without those that were given back.
+    /// The number of claims so far, excluding released ones.
     public internal(set) var attempts: UInt32 = 0
-    /// The log's time when it was finished.
+    /// The log time at which the task finished.
     public internal(set) var finishedAt: WallTime?
-    /// The lane that it stands in when it is ready.
+    /// The lane that the task is queued in when it is ready.
     var lane: UInt64
-    /// The token of its last claim; zero if there was none.
+    /// The token of the last claim, or zero if there was none.
     var lastToken: UInt64 = 0
-    /// What has rows beside this one: no others are looked for.
+    /// The fields that have separate rows, so that absent ones need no lookup.
     var parts: TaskParts = []
 
-    /// The state, without what belongs to it.
+    /// The status without its associated data.
     public var state: TaskState {
         switch standing {
         case .waiting: .waiting
@@ -155,171 +155,172 @@ public struct TaskRecord: Sendable, Equatable {
     }
 }
 
-/// A worker that has made itself known.
+/// A registered worker.
 public struct Worker: Sendable, Equatable {
-    /// Under what it is known.
+    /// The worker's name.
     public let name: String
-    /// The lease that it ends with.
+    /// The lease that keeps the registration alive.
     public internal(set) var lease: String
-    /// So many tasks it has at most at a time.
+    /// The maximum number of tasks that the worker can hold at a time.
     public internal(set) var capacity: Int
-    /// What it can; sorted, each once.
+    /// The worker's capabilities, sorted and unique.
     public internal(set) var labels: [String]
-    /// The log's time when it became known.
+    /// The log time of the registration.
     public let registeredAt: WallTime
 }
 
-/// What became of a task or a worker.
+/// The result of a task, worker or schedule command.
 public enum TaskOutcome: Sendable, Equatable {
-    /// The task is known under this id; it is not new if its dedupe id was known.
+    /// The task's id and state. `isNew` is false if its dedupe id was already known.
     case added(TaskID, TaskState, isNew: Bool)
-    /// These tasks were handed out; none: nothing that suits is ready, or the worker has as many as it may.
+    /// The claimed tasks. Empty if no matching task is ready or the worker is at capacity.
     case claimed([ClaimedTask])
-    /// The claim lasts until then, by the log's clock.
+    /// The claim was extended until `deadline`, in log time.
     case kept(TaskID, deadline: WallTime)
-    /// The task is done.
+    /// The task was completed.
     case completed(TaskID)
-    /// It is tried again after so many milliseconds; nil: never.
+    /// The attempt failed. The task is retried after `retryAfter` milliseconds, or never if that is nil.
     case failed(TaskID, retryAfter: Int64?)
-    /// It was given back.
+    /// The claim was released.
     case released(TaskID)
-    /// It was called off.
+    /// The task was cancelled.
     case cancelled(TaskID)
-    /// The worker is known.
+    /// The worker is registered.
     case registered(Worker, isNew: Bool)
-    /// The worker is gone, and so many claims of it.
+    /// The worker was removed, and this many claims ended.
     case removed(String, claims: Int)
-    /// The tasks of a list, in its order.
+    /// The results of a batch, in request order.
     case addedMany([AddedTask])
-    /// The schedule is known.
+    /// The schedule was created or updated.
     case scheduled(Schedule, isNew: Bool)
-    /// The schedule is gone.
+    /// The schedule was removed.
     case unscheduled(String)
 }
 
-/// A task as it is handed out.
+/// A task as it is returned to the worker that claimed it.
 public struct ClaimedTask: Sendable, Equatable {
     package let id: TaskID
-    /// What kind of work it is.
+    /// The kind of work.
     public let kind: String
-    /// What is to be done.
+    /// The task's input.
     public let payload: [UInt8]
-    /// How many times it was claimed, this time counted.
+    /// The number of attempts, including this one.
     public let attempt: UInt32
-    /// After so many it is given up.
+    /// The task fails after this many attempts.
     public let maximumAttempts: UInt32
-    /// What entitles its holder to it.
+    /// The claim's fencing token.
     public let token: UInt64
-    /// When the claim ends by the log's clock, unless it is prolonged.
+    /// The log time at which the claim expires unless it is extended.
     public let deadline: WallTime
-    /// For how long it lasts after each sign of life, in milliseconds.
+    /// How long the claim lasts after each heartbeat, in milliseconds.
     public let timeout: Int64
 }
 
-/// Why a command changed nothing about tasks.
+/// The reason that a task command was rejected.
 public enum TaskRefusal: Sendable, Equatable {
-    /// There is no such task, or it was finished long ago and forgotten.
+    /// The task does not exist, or is no longer retained.
     case notFound(TaskID)
-    /// The claim with this token is not the present one.
+    /// The token does not match the current claim.
     case notHolder(TaskID, token: UInt64)
-    /// It was finished before.
+    /// The task has already finished.
     case finished(TaskID, TaskState)
-    /// A task cannot come after one that does not exist.
+    /// A dependency does not exist.
     case unknownDependency(TaskID)
-    /// No time so far away is waited for.
+    /// The start time is too far in the future.
     case tooLate
-    /// So many tasks wait to be finished, as many as may.
+    /// The limit on unfinished tasks would be exceeded.
     case tooMany(Int)
-    /// There are as many kinds and sets of labels as may be at a time.
+    /// The limit on distinct combinations of kind and labels would be exceeded.
     case tooManyLanes(Int)
     /// There is no worker with this name.
     case workerNotFound(String)
-    /// There are as many workers as may be.
+    /// The maximum number of workers is already registered.
     case tooManyWorkers(Int)
     /// There is no schedule with this name.
     case scheduleNotFound(String)
-    /// There are as many schedules as may be.
+    /// The maximum number of schedules already exists.
     case tooManySchedules(Int)
-    /// The times of a schedule never come.
+    /// The schedule's cron expression has no future match.
     case neverFires
 }
 
-/// How many tasks there are in each state.
+/// The number of tasks in each state.
 public struct TaskCounts: Sendable, Equatable {
-    /// By the place of the state in ``TaskState``.
+    /// Indexed by `TaskState.ordinal`.
     var counts = [UInt64](repeating: 0, count: TaskState.allCases.count)
-    /// The bytes that finished tasks hold.
+    /// The total size of finished tasks in bytes.
     public internal(set) var finishedBytes: UInt64 = 0
-    /// Counts the parts of the time for which finished tasks are kept.
+    /// A counter that advances several times per retention period of finished tasks.
     var tick: UInt64 = 0
-    /// The timer of the next tick; zero if none runs.
+    /// The timer of the next tick, or zero if there is none.
     var tickTimer: UInt64 = 0
-    /// The timer after which more are forgotten; zero if none runs.
+    /// The timer that continues removing finished tasks, or zero if there is none.
     var dropTimer: UInt64 = 0
 
-    /// How many tasks are in a state.
+    /// The number of tasks in a state.
     public internal(set) subscript(state: TaskState) -> Int {
         get { Int(counts[state.place]) }
         set { counts[state.place] = UInt64(newValue) }
     }
 
-    /// How many are not finished.
+    /// The number of unfinished tasks.
     public var unfinished: Int { self[.waiting] + self[.ready] + self[.claimed] }
-    /// How many are finished and still known.
+    /// The number of finished tasks that are still retained.
     public var finished: Int { self[.completed] + self[.failed] + self[.cancelled] }
 }
 
-/// What happens to tasks when a timer has run out.
+/// The target of a task timer.
 enum TaskTimer: Equatable, Sendable {
-    /// The time of a claim is over.
+    /// A claim times out.
     case claim(UInt64)
-    /// A task need not wait any longer.
+    /// A task's start time or retry time has come.
     case start(UInt64)
-    /// More tasks depend on one than one command tells.
+    /// Continues notifying a task's dependents where the previous command stopped.
     case dependents(UInt64, succeeded: Bool)
-    /// A part of the time for which finished tasks are kept has passed.
+    /// One tick of the retention period of finished tasks has passed.
     case tick
-    /// There were more finished tasks than one command forgets.
+    /// Continues removing finished tasks where the previous command stopped.
     case drop
 }
 
 extension Limits {
-    /// No payload of a task is longer than this, in bytes.
+    /// The maximum size of a task's payload in bytes.
     public static let taskPayloadBytes = 1 << 20
-    /// No result is longer than this, in bytes: results are kept for those who ask later, and at this length
-    /// a thousand of them have room.
+    /// The maximum size of a result in bytes. Results are retained for later reads, and a thousand of this
+    /// size fit in the retention limit.
     public static let taskResultBytes = 128 << 10
-    /// What is said of a task's progress, or why it failed, is no longer than this, in bytes.
+    /// The maximum size of a progress report or failure reason in bytes.
     public static let taskNoteBytes = 4_096
-    /// No task asks for more labels, and no worker has more.
+    /// The maximum number of labels of a task or worker.
     public static let taskLabels = 16
-    /// No task comes after more others.
+    /// The maximum number of dependencies of a task.
     public static let taskDependencies = 64
-    /// No claim names more kinds.
+    /// The maximum number of kinds in one claim.
     public static let taskKinds = 64
-    /// No claim hands out more tasks, and no more bytes than ``receiveBytes`` but for a single one.
+    /// The maximum number of tasks that one claim returns. Their payloads are also limited to
+    /// ``receiveBytes``, unless there is only one.
     public static let taskClaims = 100
-    /// No task is tried more often.
+    /// The maximum number of attempts of a task.
     public static let taskAttempts: UInt32 = 1_000
-    /// So many tasks may be unfinished at a time.
+    /// The maximum number of unfinished tasks.
     public static let taskCount = 1_000_000
-    /// So many different kinds and sets of labels may unfinished tasks have: a claim of any kind looks at
-    /// each.
+    /// The maximum number of distinct combinations of kind and labels among unfinished tasks. A claim for any
+    /// kind scans them all.
     public static let taskLanes = 1_024
-    /// So many workers may be known.
+    /// The maximum number of registered workers.
     public static let workers = 65_536
-    /// No worker has more tasks at a time.
+    /// The maximum capacity of a worker.
     public static let workerCapacity = 1_000
-    /// So many finished tasks are kept, the newest.
+    /// The maximum number of finished tasks to retain. The newest are kept.
     public static let finishedTasks = 100_000
-    /// They hold no more bytes than about this, else the oldest are forgotten: 128 MiB.
+    /// The approximate maximum size of finished tasks: 128 MiB. The oldest are removed first.
     public static let finishedTaskBytes = 128 << 20
-    /// For so long finished tasks are kept at least, in milliseconds, and at most an eighth longer.
+    /// The retention time of finished tasks in milliseconds. They may be kept up to an eighth longer.
     public static let finishedTaskMilliseconds: Int64 = 3_600_000
     static let finishedTaskTicks: UInt64 = 8
 
-    /// After so many attempts that failed a task is tried again when this has passed, in milliseconds: a
-    /// second, and twice as long each time, up to five minutes.
+    /// Returns the retry delay in milliseconds after this many failed attempts: exponential backoff from one
+    /// second to five minutes.
     public static func retryDelay(after attempts: UInt32) -> Int64 {
         min(300_000, 1_000 << Int64(min(attempts, 20) - min(attempts, 1)))
     }
