@@ -2,12 +2,12 @@ import COpenSSL
 
 /// AES-256-GCM. A key must never be used twice with one nonce.
 public struct AEAD: ~Copyable {
-    /// How many bytes longer a ciphertext is than its plaintext.
+    /// The length of the authentication tag that is appended to a ciphertext, in bytes.
     public static let tagLength = 16
 
     private let context: OpaquePointer?
 
-    /// Creates a context that serves any number of keys.
+    /// Creates a context that can be used with any number of keys.
     public init() {
         context = EVP_CIPHER_CTX_new()
         let isReady = context != nil && EVP_CipherInit_ex(context, EVP_aes_256_gcm(), nil, nil, nil, 1) == 1
@@ -37,7 +37,7 @@ public struct AEAD: ~Copyable {
             let plaintext = process(ciphertext, key, nonce, associated, encrypts: false),
             EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, Int32(tag.count), &tag) == 1, finish()
         else {
-            // A later TLS call on this thread would take the error for its own.
+            // Otherwise a later TLS call on this thread would report this error as its own.
             ERR_clear_error()
             return nil
         }

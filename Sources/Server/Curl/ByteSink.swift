@@ -1,24 +1,24 @@
 import CCurl
 
-/// Where libcurl's callback puts a body: plain memory with a limit, kept from transfer to transfer, without
-/// reference counts on the way.
+/// The buffer that libcurl's write callback fills with a response body. It is size-limited raw memory that is
+/// reused between transfers, which avoids reference counting.
 struct ByteSink {
     private var memory: UnsafeMutablePointer<UInt8>?
     private var capacity = 0
     private(set) var count = 0
-    /// The most that may come; more ends the transfer.
+    /// The maximum body size. A larger body aborts the transfer.
     var limit: Int
     private(set) var isOverLimit = false
 
     init(limit: Int) { self.limit = limit }
 
-    /// Must be called once, when nothing will come any more.
+    /// Must be called exactly once, after the last transfer.
     mutating func free() {
         memory?.deallocate()
         memory = nil
     }
 
-    /// Forgets the contents; a block larger than `keeping` is given back.
+    /// Empties the buffer, and frees its memory if the capacity exceeds `keeping`.
     mutating func clear(keeping: Int = 256 * 1024) {
         count = 0
         isOverLimit = false
@@ -29,7 +29,7 @@ struct ByteSink {
 
     var bytes: UnsafeBufferPointer<UInt8> { UnsafeBufferPointer(start: memory, count: count) }
 
-    /// False if the limit would be passed.
+    /// Returns false if the limit would be exceeded.
     mutating func append(_ source: UnsafeRawPointer, _ size: Int) -> Bool {
         guard size <= limit - count else {
             isOverLimit = true
@@ -54,7 +54,7 @@ struct ByteSink {
     }
 }
 
-/// The callback for bodies; its context is a pointer to a ``ByteSink``.
+/// libcurl's write callback. Its context is a pointer to a ``ByteSink``.
 let appendToSink: parley_curl_data_function = { data, size, count, context in
     guard let data, let context else { return 0 }
     let length = size * count

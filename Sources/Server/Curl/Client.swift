@@ -1,28 +1,28 @@
-// Blocking requests, for the command line and for tests.
+// Blocking HTTP requests, for the command line and for tests.
 
 import CCurl
 public import Primitives
 
-/// A request to make with a ``HTTPClient``.
+/// A request for an ``HTTPClient``.
 public struct HTTPCall: Sendable {
-    /// The method, in capitals.
+    /// The method, in upper case.
     public var method: String
-    /// The whole URL, `http` or `https`.
+    /// The absolute `http` or `https` URL.
     public var url: String
-    /// Header lines beyond those that libcurl makes itself.
+    /// The header fields to send in addition to those that libcurl generates.
     public var headers: [(name: String, value: String)] = []
-    /// The body; nil sends none.
+    /// The body, or nil to send none.
     public var body: [UInt8]?
-    /// How long connecting may take.
+    /// The timeout for connecting.
     public var connectTimeout = Instant.Span.seconds(2)
-    /// How long everything may take; nil: for ever.
+    /// The timeout for the whole transfer, or nil for none.
     public var timeout: Instant.Span? = .seconds(30)
-    /// Whether redirects are followed, at most five, with the method kept.
+    /// Whether to follow up to five redirects, preserving the method.
     public var followsRedirects = false
-    /// The longest response body that is taken.
+    /// The maximum size of the response body, in bytes.
     public var responseLimit = 64 * 1024 * 1024
 
-    /// A request without headers of its own.
+    /// Creates a request without custom header fields.
     public init(_ method: String, _ url: String, body: [UInt8]? = nil) {
         self.method = method
         self.url = url
@@ -30,42 +30,43 @@ public struct HTTPCall: Sendable {
     }
 }
 
-/// Signs requests as Amazon's S3 wants it, and the stores that have its interface.
+/// Credentials for signing requests to Amazon S3 and compatible stores (AWS Signature Version 4).
 public struct HTTPSigner: Sendable {
     let key, secret, region: String
 
-    /// Signs with this key, for a store in this region.
+    /// Creates a signer from an access key, its secret, and the store's region.
     public init(key: String, secret: String, region: String) {
         (self.key, self.secret, self.region) = (key, secret, region)
     }
 }
 
-/// What a server answered.
+/// A response received by an ``HTTPClient``.
 public struct HTTPAnswer: Sendable {
     /// The status code.
     public var status: Int
-    /// The header fields of the final response, in order, names as the server wrote them.
+    /// The header fields of the final response, in order, with their names in the server's letter case.
     public var headers: [(name: String, value: String)]
     package var body: [UInt8]
 
-    /// The value of the first field with this name, in any case.
+    /// Returns the value of the first field with this name, compared case-insensitively.
     public func field(_ name: String) -> String? {
         headers.first { $0.name.lowercased() == name.lowercased() }?.value
     }
 }
 
-/// Makes one request at a time and keeps its connections for the next. Belongs to one thread.
+/// A blocking HTTP client that sends one request at a time and reuses its connections. It must be used from a
+/// single thread.
 ///
-/// A request that could do something twice is sent once. Left to itself libcurl sends any request again if
-/// the connection had served another before and ends without an answer, although the server may have done
-/// what it was asked for: that is an error here, unless the method is GET or HEAD.
+/// A non-idempotent request is sent at most once. By default, libcurl resends any request if a reused
+/// connection closes without a response, even though the server may have processed it. This client reports an
+/// error instead, unless the method is GET or HEAD or the request follows redirects.
 public struct HTTPClient: ~Copyable {
     private let easy = EasyHandle()
     // libcurl's callbacks write through pointers that must not move.
     private let state: UnsafeMutablePointer<CallState>
     private let isSigning: Bool
 
-    /// Makes a client without connections.
+    /// Creates a client without open connections.
     public init(signer: HTTPSigner? = nil, files: ClientFiles = ClientFiles()) {
         isSigning = signer != nil
         state = .allocate(capacity: 1)
@@ -85,7 +86,7 @@ public struct HTTPClient: ~Copyable {
     }
 
     deinit {
-        // The handle goes first: cleaning it up may still write to the error buffer.
+        // Detach the error buffer first, because cleaning up the handle may still write to it.
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer?.none)
         state.pointee.sink.free()
         state.pointee.errorText.deallocate()
@@ -93,15 +94,15 @@ public struct HTTPClient: ~Copyable {
         state.deallocate()
     }
 
-    /// Makes a request and waits for the whole response.
+    /// Sends a request and waits for the whole response.
     public mutating func perform(_ call: HTTPCall) throws(CurlError) -> HTTPAnswer {
         try run(call, consume: nil)
         return HTTPAnswer(
             status: easy.status, headers: state.pointee.headers, body: Array(state.pointee.sink.bytes))
     }
 
-    /// Makes a request and hands over the body piece by piece as it comes; `consume` answers whether to go
-    /// on. The answer's body is empty. The status is known to `consume`, which may not keep the bytes.
+    /// Sends a request and streams the response body to `consume`, which also gets the status and returns
+    /// whether to continue. `consume` must not keep the bytes. The returned response has an empty body.
     public mutating func perform(
         _ call: HTTPCall, consume: (_ status: Int, _ piece: UnsafeRawBufferPointer) -> Bool
     ) throws(CurlError) -> HTTPAnswer {
@@ -132,7 +133,8 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_HTTPHEADER, headers)
         var code = send(call)
         if code == CURLE_ABORTED_BY_CALLBACK, state.pointee.tls?.failure != nil, !easy.hasSent {
-            // The certificate of a kept connection is no longer accepted, but the server may have a new one.
+            // The certificate of a reused connection is no longer accepted. Retry, because the server may
+            // have a new one.
             state.pointee.begin(limit: call.responseLimit, consume: consume, handle: easy.pointer)
             code = send(call)
         }
@@ -146,7 +148,8 @@ public struct HTTPClient: ~Copyable {
         }
     }
 
-    /// The header lines as libcurl wants them. A body without a type gets none: libcurl would call it a form.
+    /// Formats the header lines for libcurl. Suppresses its default form content type for a body that has no
+    /// type.
     private static func lines(of call: HTTPCall) -> [String] {
         let lines = call.headers.map { $0.value.isEmpty ? "\($0.name);" : "\($0.name): \($0.value)" }
         let hasType = call.headers.contains { $0.name.lowercased() == "content-type" }
@@ -159,7 +162,7 @@ public struct HTTPClient: ~Copyable {
                 easy.set(CURLOPT_POST, 1)
                 easy.set(CURLOPT_CUSTOMREQUEST, call.method)
                 _ = parley_curl_set_offset(easy.pointer, CURLOPT_POSTFIELDSIZE_LARGE, Int64(bytes.count))
-                // An empty buffer has no address, and without one libcurl would ask a read callback.
+                // An empty buffer has a nil address, which would make libcurl use a read callback.
                 let nothing: StaticString = ""
                 easy.set(CURLOPT_POSTFIELDS, bytes.baseAddress ?? UnsafeRawPointer(nothing.utf8Start))
                 return curl_easy_perform(easy.pointer)
@@ -174,23 +177,23 @@ public struct HTTPClient: ~Copyable {
         return curl_easy_perform(easy.pointer)
     }
 
-    /// What would let a caller's text break out of its line, or nil.
+    /// Returns why a request is invalid, or nil. This prevents header and request-line injection.
     private static func fault(in call: HTTPCall) -> String? {
         func isClean(_ text: String) -> Bool { !text.utf8.contains { $0 < 0x20 && $0 != 0x09 || $0 == 0x7f } }
         guard !call.method.isEmpty, call.method.utf8.allSatisfy({ (65...90).contains($0) }) else {
-            return "\"\(call.method)\" is not a method"
+            return "\"\(call.method)\" is not a valid HTTP method"
         }
         for header in call.headers {
             guard isClean(header.name), isClean(header.value), !header.name.isEmpty,
                 !header.name.utf8.contains(where: { $0 == 0x3a || $0 == 0x20 || $0 == 0x3b })
-            else { return "the header \"\(header.name)\" is not acceptable" }
+            else { return "the header \"\(header.name)\" has an invalid name or value" }
         }
         guard call.url.utf8.count <= 64 * 1024 else { return "the URL is too long" }
         return isClean(call.url) ? nil : "the URL has control characters"
     }
 }
 
-/// What the callbacks of one client share.
+/// The state that one client's callbacks share.
 private struct CallState {
     typealias Consumer = (Int, UnsafeRawBufferPointer) -> Bool
 
@@ -201,7 +204,7 @@ private struct CallState {
     var headerBytes = 0
     var hasTooManyHeaders = false
     var isCancelled = false
-    /// Whether the request may be sent a second time.
+    /// Whether libcurl may resend the request.
     var mayRepeat = true
     var hasRefusedToRepeat = false
     var tls: TLSHookState?
@@ -228,10 +231,10 @@ private struct CallState {
         errorText.pointee = 0
     }
 
-    /// What is known of a failure.
+    /// The details of the failure.
     var detail: String {
         hasRefusedToRepeat
-            ? "the connection ended without an answer" : tls?.failure ?? String(cString: errorText)
+            ? "the connection closed without a response" : tls?.failure ?? String(cString: errorText)
     }
 
     mutating func receiveLine(_ line: UnsafeRawBufferPointer) -> Bool {
@@ -240,7 +243,7 @@ private struct CallState {
             hasTooManyHeaders = true
             return false
         }
-        // Each response of a chain of redirects, and each 1xx, begins anew.
+        // Each redirect and each 1xx response starts a new set of header fields.
         if line.starts(with: "HTTP/".utf8) { headers = [] }
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { return true }
         func text(_ part: some Sequence<UInt8>) -> String {
@@ -260,7 +263,7 @@ private let receiveBody: parley_curl_data_function = { data, size, count, contex
     guard let consume = state.pointee.consume else {
         return state.pointee.sink.append(data, length) ? length : 0
     }
-    // A stream can outlast the certificate of its server.
+    // The server's certificate may expire or be revoked during a long stream.
     guard state.pointee.tls?.acceptsServer() != false else { return 0 }
     var status = 0
     if let handle = state.pointee.handle { _ = parley_curl_get_long(handle, CURLINFO_RESPONSE_CODE, &status) }
@@ -276,7 +279,7 @@ private let receiveHeader: parley_curl_data_function = { data, size, count, cont
     return context.assumingMemoryBound(to: CallState.self).pointee.receiveLine(line) ? length : 0
 }
 
-/// Asked before each time that libcurl sends the request.
+/// libcurl calls this before each attempt to send the request.
 private let allowRequest: curl_prereq_callback = { context, _, _, _, _ in
     guard let state = context?.assumingMemoryBound(to: CallState.self) else { return parley_curl_go_on() }
     guard state.pointee.tls?.acceptsServer() != false else { return parley_curl_abort() }

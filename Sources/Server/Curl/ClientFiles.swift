@@ -1,25 +1,26 @@
 import CCurl
 import Glibc
 
-/// By which files a client knows servers, and shows them who it is. libcurl reads them for each new
-/// connection, so what has changed counts from then on.
+/// The TLS files that a client uses to verify servers and to authenticate itself. libcurl reads them for each
+/// new connection, so changes apply to later connections.
 public struct ClientFiles: Sendable, Equatable {
-    /// The authorities that sign servers' certificates, in PEM; nil: those of the system.
+    /// The PEM file with the trusted certificate authorities, or nil for the system's.
     public var authorities: String?
-    /// The client's certificate, in PEM; nil: it shows none.
+    /// The PEM file with the client certificate, or nil to present none.
     public var certificate: String?
-    /// The certificate's private key, in PEM.
+    /// The PEM file with the certificate's private key.
     public var key: String?
     /// Replaces libcurl's own use of the files.
     public var hooks: TLSHooks?
 
-    /// Creates the hooks of ``ofProcess``. A program sets it once, before it starts threads.
+    /// Creates the hooks for ``ofProcess``. A program sets this once, before it starts any threads.
     nonisolated(unsafe) public static var makeProcessHooks: (@Sendable (ClientFiles) -> TLSHooks)?
 
-    /// The system's authorities, and no certificate.
+    /// Creates a configuration with the system's authorities and no client certificate.
     public init() {}
 
-    /// What the environment says: `PARLEY_CA`, `PARLEY_CLIENT_CERT` and `PARLEY_CLIENT_KEY`.
+    /// The files named by the environment variables `PARLEY_CA`, `PARLEY_CLIENT_CERT` and
+    /// `PARLEY_CLIENT_KEY`.
     public static var ofProcess: ClientFiles {
         var files = ClientFiles()
         files.authorities = variable("PARLEY_CA")
@@ -35,7 +36,8 @@ public struct ClientFiles: Sendable, Equatable {
 }
 
 extension EasyHandle {
-    /// Returns the state of the hooks, if there are any. The caller keeps it for as long as the handle.
+    /// Applies the TLS files. Returns the hooks' state, if any, which the caller must keep as long as the
+    /// handle.
     func use(_ files: ClientFiles) -> TLSHookState? {
         let state = files.hooks.map { TLSHookState($0, for: self) }
         if let authorities = files.authorities {
@@ -44,9 +46,9 @@ extension EasyHandle {
             } else {
                 set(CURLOPT_CAINFO, authorities)
             }
-            // Beside the file, libcurl would believe the system's folder of authorities.
+            // Otherwise libcurl would also trust the system's CA directory.
             set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
-            // Else libcurl goes by what it has read for a day.
+            // Otherwise libcurl caches the CA file for a day.
             set(CURLOPT_CA_CACHE_TIMEOUT, 0)
         }
         guard files.hooks?.hasIdentity != true else { return state }

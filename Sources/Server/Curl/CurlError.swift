@@ -1,35 +1,35 @@
 import CCurl
 
-/// Why a transfer has no response.
+/// The reason why a transfer got no response.
 public struct CurlError: Error, Sendable, Hashable, CustomStringConvertible {
-    /// What went wrong, as far as a caller may want to act on it.
+    /// The classes of failure that a caller may want to distinguish.
     public enum Kind: Sendable, Hashable {
-        /// The address could not be found.
+        /// The host name could not be resolved.
         case cannotResolve
-        /// Nobody accepted the connection.
+        /// The connection could not be established.
         case cannotConnect
-        /// The time was up; what the server did is not known.
+        /// The transfer timed out. The server may or may not have processed the request.
         case timedOut
-        /// The response was larger than allowed.
+        /// The response exceeded the size limit.
         case responseTooLarge
-        /// The caller ended the transfer.
+        /// The caller cancelled the transfer.
         case cancelled
-        /// The URL, a header or an option is not acceptable.
+        /// The URL, a header or an option is invalid.
         case badRequest
-        /// Anything else, such as a connection that broke.
+        /// Any other failure, such as a broken connection.
         case failed
     }
 
     /// The class of the failure.
     public let kind: Kind
-    /// libcurl's number (`CURLcode`).
+    /// libcurl's error code (`CURLcode`).
     public let code: UInt32
-    /// libcurl's words, with the details of this transfer where there are any.
+    /// libcurl's error message, with details of this transfer if available.
     public let reason: String
-    /// Whether any of the request may have left this machine. If not, repeating it cannot do it twice.
+    /// Whether any part of the request may have been sent. If not, a retry can't apply it twice.
     public let reached: Bool
 
-    /// Describes a failure.
+    /// Creates an error.
     public init(kind: Kind, code: UInt32, reason: String, reached: Bool) {
         self.kind = kind
         self.code = code

@@ -1,13 +1,13 @@
 import CCurl
 
-/// One libcurl easy handle with the settings that all of ours share: HTTP/1.1 over http or https and nothing
-/// else, no proxy whatever the environment says, no signals, no redirects, no `Expect: 100-continue`.
+/// A libcurl easy handle with Parley's common settings: only HTTP/1.1 over http or https, no proxy regardless
+/// of the environment, no signals, no redirects and no `Expect: 100-continue`.
 struct EasyHandle: ~Copyable {
     let pointer: UnsafeMutableRawPointer
 
     init() {
         _ = prepareLibrary
-        guard let pointer = curl_easy_init() else { fatalError("libcurl has no memory for a handle") }
+        guard let pointer = curl_easy_init() else { fatalError("libcurl could not allocate a handle") }
         self.pointer = pointer
         set(CURLOPT_NOSIGNAL, 1)
         set(CURLOPT_PROXY, "")
@@ -45,21 +45,22 @@ struct EasyHandle: ~Copyable {
         check(parley_curl_set_prerequest(pointer, value))
     }
 
-    /// The status code of the last response; 0 if there was none.
+    /// The status code of the last response, or 0 if there was none.
     var status: Int {
         var status = 0
         _ = parley_curl_get_long(pointer, CURLINFO_RESPONSE_CODE, &status)
         return status
     }
 
-    /// Whether any bytes of a request were sent, on this connection or on one that was found dead before it.
+    /// Whether any bytes of the request were sent, including on an earlier connection that turned out to be
+    /// dead.
     var hasSent: Bool {
         var size = 0
         _ = parley_curl_get_long(pointer, CURLINFO_REQUEST_SIZE, &size)
         return size > 0
     }
 
-    /// The value of a field of the last response.
+    /// Returns a header field of the last response.
     func responseField(_ name: String) -> String? {
         var header: UnsafeMutablePointer<curl_header>?
         guard curl_easy_header(pointer, name, 0, UInt32(CURLH_HEADER), -1, &header) == CURLHE_OK,
@@ -69,7 +70,8 @@ struct EasyHandle: ~Copyable {
     }
 
     private func check(_ code: CURLcode) {
-        // Everything that can be refused is ours: an option that this libcurl lacks, or no memory.
+        // Setting an option fails only if this libcurl lacks it or memory is exhausted, never because of user
+        // input.
         precondition(code == CURLE_OK, String(cString: curl_easy_strerror(code)))
     }
 }
@@ -78,14 +80,14 @@ struct EasyHandle: ~Copyable {
 struct HeaderList: ~Copyable {
     let list: UnsafeMutablePointer<curl_slist>?
 
-    /// Lines like `Name: value`; a name with nothing after the colon takes away libcurl's own header. When it
-    /// signs, it signs that as well, so then it has to be left to it whether it expects `100 Continue`.
+    /// Takes lines such as `Name: value`. A name with an empty value suppresses libcurl's own header. Signed
+    /// requests can't suppress `Expect` this way, because libcurl would sign that line too.
     init(_ lines: [String], isSigned: Bool = false) {
         var list: UnsafeMutablePointer<curl_slist>?
         for line in (isSigned ? [] : ["Expect:"]) + lines {
             precondition(
                 !line.utf8.contains { $0 < 0x20 && $0 != 0x09 || $0 == 0x7f },
-                "a control character in a header")
+                "a header contains a control character")
             list = curl_slist_append(list, line)
         }
         self.list = list
@@ -94,7 +96,7 @@ struct HeaderList: ~Copyable {
     deinit { curl_slist_free_all(list) }
 }
 
-/// libcurl's global state, set up once for the process.
+/// Initializes libcurl's global state once per process.
 let prepareLibrary: Void = {
     let code = curl_global_init(Int(CURL_GLOBAL_DEFAULT))
     precondition(code == CURLE_OK, "libcurl cannot be initialized")

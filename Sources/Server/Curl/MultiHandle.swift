@@ -1,49 +1,51 @@
-// Many transfers on one thread. libcurl says which sockets it waits for and until when; who has the poller
-// does the waiting. What its callbacks say is collected as data, so that nothing of ours runs inside libcurl.
+// Concurrent transfers on one thread. libcurl reports which sockets and deadline it waits for, and the owner
+// of the poller does the waiting. The callbacks only record data, so that no application code runs inside
+// libcurl.
 
 import CCurl
 public import Primitives
 
-/// libcurl's multi handle with a pool of easy handles for POST and ranged GET. Belongs to one thread.
+/// libcurl's multi handle, with a pool of easy handles for POST and ranged GET requests. It must be used from
+/// a single thread.
 public struct MultiHandle: ~Copyable {
-    /// What libcurl wants to know about one of its sockets from now on; neither: nothing, the socket may be
+    /// The events that libcurl now waits for on a socket. If there are none, the socket may already be
     /// closed.
     public struct SocketChange: Sendable, Equatable {
         /// The socket's descriptor.
         public let socket: Int32
-        /// When it can be read.
+        /// Whether to wait for readability.
         public let read: Bool
-        /// When it can be written.
+        /// Whether to wait for writability.
         public let write: Bool
     }
 
-    /// How to make transfers.
+    /// The settings for all transfers.
     public struct Settings: Sendable {
         /// Header lines of every POST, such as `Content-Type: text/plain`.
         public var postHeaders: [String] = []
         /// Header lines of every GET.
         public var getHeaders: [String] = []
-        /// How servers are known, and what they are shown.
+        /// The TLS files for verifying servers and authenticating to them.
         public var files = ClientFiles()
-        /// How long connecting may take.
+        /// The timeout for connecting.
         public var connectTimeout = Instant.Span.seconds(1)
-        /// How long an idle connection is used again; must be shorter than the servers keep it.
+        /// The maximum idle time of a reused connection. It must be shorter than the servers' idle timeout.
         public var idleConnectionAge = Instant.Span.seconds(60)
-        /// How many idle connections are kept.
+        /// The maximum number of idle connections.
         public var idleConnections = 64
 
-        /// The defaults.
+        /// Creates the default settings.
         public init() {}
     }
 
-    /// A transfer that has ended. Its place is free again.
+    /// A finished transfer. Its slot is free again.
     public struct Finished: Sendable {
-        /// The place that the start of the transfer returned.
+        /// The slot that was returned when the transfer started.
         public let place: Int
-        /// The status, or why there is none.
+        /// The status code, or the error.
         public let outcome: Result<Int, CurlError>
         package let body: [UInt8]
-        /// The value of `Content-Range`, for GET with a range.
+        /// The value of `Content-Range`, for a ranged GET.
         public let contentRange: String?
     }
 
@@ -51,16 +53,16 @@ public struct MultiHandle: ~Copyable {
     private let book: UnsafeMutablePointer<Book>
     private var headers: Headers
     private let settings: Settings
-    // Places hold easy handles, which cannot be copied, so an array cannot hold them.
+    // Manually allocated, because slots hold noncopyable easy handles and can't be stored in an array.
     private var places: UnsafeMutablePointer<Place>
     private var capacity = 8
     private var placeCount = 0
     private var free: [Int] = []
 
-    /// Makes a handle without transfers.
+    /// Creates a handle without transfers.
     public init(_ settings: Settings) {
         _ = prepareLibrary
-        guard let multi = curl_multi_init() else { fatalError("libcurl has no memory for a handle") }
+        guard let multi = curl_multi_init() else { fatalError("libcurl could not allocate a handle") }
         self.multi = multi
         self.settings = settings
         headers = Headers(post: settings.postHeaders, get: settings.getHeaders)
@@ -85,20 +87,20 @@ public struct MultiHandle: ~Copyable {
         book.deallocate()
     }
 
-    /// How many transfers are under way.
+    /// The number of transfers in flight.
     public var count: Int { placeCount - free.count }
 
-    /// Transfers that begin from now on have these header lines.
+    /// Sets the header lines for transfers that start from now on.
     public mutating func say(post: [String], get: [String]) { headers = Headers(post: post, get: get) }
 
     /// When ``timeout(at:)`` is due.
     public var deadline: Instant { book.pointee.deadline }
 
-    /// Begins to POST a body and answers the transfer's place.
+    /// Starts a POST and returns the transfer's slot.
     ///
-    /// With `address`, a numeric `host:port`, the connection goes there, whatever the URL's host. Without it
-    /// that host must be numeric: names are looked up on a thread that libcurl may have to wait for, and all
-    /// transfers with it.
+    /// If `address` is set to a numeric `host:port`, the connection goes there regardless of the URL's host.
+    /// Otherwise the URL's host must be numeric, because libcurl may block on its resolver thread and stall
+    /// all transfers.
     public mutating func post(
         _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.Span, responseLimit: Int,
         at now: Instant
@@ -120,7 +122,7 @@ public struct MultiHandle: ~Copyable {
         return place
     }
 
-    /// Begins to GET the bytes of a range and answers the transfer's place; `address` as for a POST.
+    /// Starts a ranged GET and returns the transfer's slot. `address` works as for a POST.
     public mutating func get(
         _ url: String, via address: String? = nil, range: ClosedRange<UInt64>, timeout: Instant.Span,
         responseLimit: Int, at now: Instant
@@ -133,7 +135,7 @@ public struct MultiHandle: ~Copyable {
         return place
     }
 
-    /// Ends a transfer without a result; true if any of its request may have been sent.
+    /// Cancels a transfer. Returns true if any part of its request may have been sent.
     public mutating func cancel(_ place: Int) -> Bool {
         let hasSent = places[place].easy.hasSent
         curl_multi_remove_handle(multi, places[place].easy.pointer)
@@ -141,14 +143,14 @@ public struct MultiHandle: ~Copyable {
         return hasSent
     }
 
-    /// Ends a transfer as if its time were up.
+    /// Fails a transfer with a timeout error.
     public mutating func giveUp(_ place: Int) -> Finished {
         let error = CurlError(CURLE_OPERATION_TIMEDOUT, reached: cancel(place))
         return Finished(place: place, outcome: .failure(error), body: [], contentRange: nil)
     }
 
-    /// A number that changes while a transfer moves: with what the server's machine has acknowledged and with
-    /// what has come from it.
+    /// Returns a counter that changes while a transfer makes progress: the bytes that the server has
+    /// acknowledged plus the bytes received.
     public func motion(of place: Int) -> Int64 {
         let easy = places[place].easy.pointer
         var (sent, received): (Int64, Int64) = (0, 0)
@@ -158,33 +160,33 @@ public struct MultiHandle: ~Copyable {
         return sent + received - (socket.map { parley_unacknowledged(Int32($0)) } ?? 0)
     }
 
-    /// Tells libcurl that one of its sockets is ready.
+    /// Notifies libcurl that one of its sockets is ready.
     public mutating func act(on socket: Int32, read: Bool, write: Bool, failed: Bool, at now: Instant) {
         let what =
             (read ? CURL_CSELECT_IN : 0) | (write ? CURL_CSELECT_OUT : 0) | (failed ? CURL_CSELECT_ERR : 0)
         act(socket, what, now)
     }
 
-    /// Tells libcurl that its deadline has come.
+    /// Notifies libcurl that its deadline has passed.
     public mutating func timeout(at now: Instant) {
         book.pointee.deadline = .never
         act(CURL_SOCKET_TIMEOUT, 0, now)
     }
 
-    /// What changed about the sockets since the last call, at most one change for each.
+    /// Takes the socket changes since the last call, at most one per socket.
     public mutating func takeChanges(into changes: inout [SocketChange]) {
         changes.removeAll(keepingCapacity: true)
         swap(&changes, &book.pointee.changes)
     }
 
-    /// The next transfer that has ended.
+    /// Removes and returns the next finished transfer.
     public mutating func takeFinished() -> Finished? {
         var left: Int32 = 0
         while let message = curl_multi_info_read(multi, &left) {
             guard message.pointee.msg == CURLMSG_DONE, let easy = message.pointee.easy_handle else {
                 continue
             }
-            // The message lives no longer than the handle is part of the multi handle.
+            // The message is valid only until the easy handle is removed from the multi handle.
             let code = parley_curl_message_result(message)
             var tag: UnsafeMutableRawPointer?
             _ = parley_curl_get_pointer(easy, CURLINFO_PRIVATE, &tag)
@@ -247,7 +249,7 @@ public struct MultiHandle: ~Copyable {
     }
 }
 
-/// The header lines of all transfers that begin at a time.
+/// The header lines that new transfers share.
 private final class Headers {
     let post, get: HeaderList
 
@@ -257,7 +259,7 @@ private final class Headers {
     }
 }
 
-/// One pooled easy handle with the memory that libcurl reads from and writes to.
+/// A pooled easy handle and the buffers that libcurl reads and writes.
 private struct Place: ~Copyable {
     enum Kind { case none, post, get }
 
@@ -265,11 +267,11 @@ private struct Place: ~Copyable {
     let response: UnsafeMutablePointer<ByteSink>
     var body = ByteSink(limit: .max)
     var kind = Kind.none
-    /// libcurl keeps no copy of them.
+    /// Retained because libcurl does not copy the lists.
     private var headers: Headers?
     var isBusy = false
     private var address: String?
-    /// What libcurl was given for `address`; it keeps no copy.
+    /// The `CURLOPT_CONNECT_TO` list for `address`, which libcurl does not copy.
     private var route: UnsafeMutablePointer<curl_slist>?
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     private var tls: TLSHookState?
@@ -287,7 +289,8 @@ private struct Place: ~Copyable {
         easy.set(CURLOPT_ERRORBUFFER, UnsafeRawPointer(errorText))
         tls = easy.use(settings.files)
         guard let tls else { return }
-        // Connections move to renewed certificates between requests, before the old ones expire.
+        // Limit the connection's lifetime, so that renewed certificates are picked up before the old ones
+        // expire.
         easy.set(CURLOPT_MAXLIFETIME_CONN, 600)
         easy.set(CURLOPT_PREREQDATA, UnsafeRawPointer(Unmanaged.passUnretained(tls).toOpaque()))
         easy.setPrerequest { data, _, _, _, _ in
@@ -326,7 +329,7 @@ private struct Place: ~Copyable {
     }
 
     private mutating func connect(to address: String?) {
-        // Nothing before the first two colons: whatever the URL's host and port.
+        // The empty fields before the two colons match any host and port in the URL.
         let route = address.flatMap { curl_slist_append(nil, "::\($0)") }
         easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer(route))
         curl_slist_free_all(self.route)
@@ -348,10 +351,10 @@ private struct Place: ~Copyable {
     }
 }
 
-/// What the callbacks note.
+/// The state that libcurl's callbacks record.
 private struct Book {
     var changes: [MultiHandle.SocketChange] = []
-    /// By descriptor: the easy handle whose transfer waits for the socket.
+    /// The easy handle that is waiting on each socket, indexed by descriptor.
     var users: [UnsafeMutableRawPointer?] = []
     var deadline = Instant.never
     var now = Instant.zero
@@ -365,7 +368,7 @@ private let noteSocket: curl_socket_callback = { easy, socket, what, context, _ 
     let change = MultiHandle.SocketChange(
         socket: socket, read: what == CURL_POLL_IN || what == CURL_POLL_INOUT,
         write: what == CURL_POLL_OUT || what == CURL_POLL_INOUT)
-    // Only the last word counts: the number may have been closed and given to a new socket meanwhile.
+    // Keep only the latest change, because the descriptor may have been closed and reused for a new socket.
     if let known = book.pointee.changes.firstIndex(where: { $0.socket == socket }) {
         book.pointee.changes[known] = change
     } else {

@@ -3,26 +3,26 @@ import CCurl
 /// Lets a program that links OpenSSL verify servers and present a certificate itself. libcurl alone checks
 /// revocation only if every authority has a CRL, and never checks an open connection again.
 public final class TLSHooks: Sendable, Equatable {
-    /// Gets one of OpenSSL's objects, and returns nil or the reason why the transfer must fail.
+    /// Receives an OpenSSL object. Returns nil, or the reason why the transfer must fail.
     public typealias Hook = @Sendable (UnsafeMutableRawPointer) -> String?
 
     let hasAuthorities, hasIdentity: Bool
     fileprivate let configure, recheck: Hook
 
-    /// `configure` gets the `SSL_CTX` of each new connection, and takes over the authorities and the
-    /// client's identity as far as the flags say. `recheck` gets the `SSL` before each request.
+    /// `configure` receives the `SSL_CTX` of each new connection, and sets up the authorities and the client
+    /// identity as indicated by the flags. `recheck` receives the `SSL` before each request.
     public init(hasAuthorities: Bool, hasIdentity: Bool, configure: @escaping Hook, recheck: @escaping Hook) {
         (self.hasAuthorities, self.hasIdentity) = (hasAuthorities, hasIdentity)
         (self.configure, self.recheck) = (configure, recheck)
     }
 
-    /// Compares identities.
+    /// Compares by identity.
     public static func == (left: TLSHooks, right: TLSHooks) -> Bool { left === right }
 }
 
 /// The hooks of one easy handle.
 final class TLSHookState {
-    /// Why a hook ended the current transfer.
+    /// The reason why a hook aborted the current transfer.
     var failure: String?
     private let hooks: TLSHooks
     private let handle: UnsafeMutableRawPointer

@@ -3,17 +3,19 @@ import HTTP
 import Platform
 import Primitives
 
-/// Takes connections from a listener without ever spinning, even when the process has no descriptor left.
+/// Accepts connections from a listener without busy-looping, even when the process is out of file
+/// descriptors.
 struct Acceptor: ~Copyable {
     private let listener: TCPListener
     private let token: UInt64
-    /// A descriptor to give up when there is none left, so that a waiting client can be told by a close.
+    /// A spare descriptor. When none are left, it is released to accept and close a waiting connection.
     private var reserve: Descriptor?
     private(set) var isListening = false
-    /// Until when accepting rests, because the machine was out of descriptors or memory.
+    /// When accepting resumes after the system ran out of descriptors or memory.
     private(set) var resumesAt = Instant.never
 
-    /// How many connections are taken in one turn, so that a flood of them leaves time for requests.
+    /// The maximum number of accepts per event loop iteration, so that a connection flood does not starve
+    /// requests.
     static let perTurn = 64
     private static let rest = Instant.Span.milliseconds(50)
 
@@ -38,10 +40,10 @@ struct Acceptor: ~Copyable {
         resumesAt = .never
     }
 
-    /// Lets nobody else begin to connect.
+    /// Stops new TCP handshakes from starting.
     func dropNewcomers() { listener.dropNewcomers() }
 
-    /// The next waiting connection, if there is one and there is room for it.
+    /// Returns the next pending connection, if there is one and a descriptor is available.
     mutating func accept(at now: Instant, on poller: borrowing Poller, refused: inout UInt64) -> Descriptor? {
         for _ in 0..<Self.perTurn {
             switch listener.accept() {
@@ -51,7 +53,7 @@ struct Acceptor: ~Copyable {
             case .exhausted(let error):
                 refused += 1
                 if error.code == EMFILE, dropOne() { continue }
-                // The level would wake us in every turn: look away for a moment instead.
+                // epoll is level-triggered and would spin, so stop polling the listener briefly.
                 stop(on: poller)
                 resumesAt = now + Self.rest
                 return nil
@@ -60,7 +62,7 @@ struct Acceptor: ~Copyable {
         return nil
     }
 
-    /// Goes on after a rest.
+    /// Resumes accepting once the backoff has passed.
     mutating func resume(at now: Instant, on poller: borrowing Poller) {
         guard resumesAt <= now else { return }
         if reserve == nil { reserve = Acceptor.makeReserve() }
@@ -71,7 +73,7 @@ struct Acceptor: ~Copyable {
         }
     }
 
-    /// Uses the reserve to accept one connection and close it at once.
+    /// Uses the spare descriptor to accept one connection and close it immediately.
     private mutating func dropOne() -> Bool {
         guard reserve != nil else { return false }
         reserve = nil

@@ -1,26 +1,26 @@
-// Whose connections are how many, and how much they have moved together.
+// Per-client accounting of connections and bytes.
 
 extension HTTPServer {
-    /// What the connections of one client have moved together, also those that have ended.
+    /// The total usage of one client's connections.
     public struct Account: Sendable, Equatable {
-        /// How many are open.
+        /// The number of open connections.
         public internal(set) var connections: Int
-        /// Bytes that were read and written.
+        /// The bytes read and written, including on connections that have closed.
         public internal(set) var bytes: UInt64
 
-        /// An account of that much.
+        /// Creates an account with these totals.
         public init(connections: Int = 0, bytes: UInt64 = 0) {
             (self.connections, self.bytes) = (connections, bytes)
         }
     }
 
-    /// The account that a connection belongs to; 0: none.
+    /// Returns the number of a connection's account, or 0 if it has none.
     public func account(of id: ConnectionID) -> Int { table.index(of: id).map { table[$0].account } ?? 0 }
 
-    /// What stands in an account.
+    /// Returns an account's totals.
     public func account(_ number: Int) -> Account { number < accounts.count ? accounts[number] : Account() }
 
-    /// From now on a connection belongs to this account, which the owner has numbered, from 1 on; 0: to none.
+    /// Assigns a connection to an account. The owner numbers accounts from 1, and 0 means none.
     public mutating func assign(_ id: ConnectionID, to account: Int) {
         guard let index = table.index(of: id), table[index].account != account else { return }
         while accounts.count <= account { accounts.append(Account()) }
@@ -29,7 +29,7 @@ extension HTTPServer {
         if account > 0 { accounts[account].connections += 1 }
     }
 
-    /// Notes what was moved for a client whom the owner has an account for.
+    /// Adds transferred bytes to the connection's account, if it has one.
     mutating func count(_ bytes: Int, for index: Int) {
         if table[index].account > 0 { accounts[table[index].account].bytes += UInt64(bytes) }
     }

@@ -1,12 +1,13 @@
-// What the owner says to a connection. Nothing here touches a socket: output waits for the end of the turn.
-// A connection that is gone swallows what is said to it; its `.closed` is in the inbox, or was.
+// The owner's API for responding. Nothing here writes to a socket; output is buffered until the end of the
+// event loop iteration. Output for a closed connection is discarded, and its `.closed` event has already been
+// added to the inbox.
 
 public import HTTP
 import Platform
 public import Primitives
 
 extension HTTPServer {
-    /// Answers the request under way. The next pipelined request may come into the inbox.
+    /// Responds to the request in flight. The next pipelined request may be added to the inbox.
     public mutating func respond(
         to id: ConnectionID, _ response: Response, at now: Instant, into inbox: inout [Inbound]
     ) {
@@ -17,9 +18,9 @@ extension HTTPServer {
         surface(index, into: &inbox)
     }
 
-    /// Begins an answer that comes in pieces; with `length`, that many bytes must follow, `head.body`
-    /// included. A half-closed client gets the rest only with `length` or `isFinite`. False: the connection
-    /// is gone.
+    /// Starts a streaming response. With `length`, exactly that many bytes must follow, including
+    /// `head.body`. A half-closed client gets the rest only with `length` or `isFinite`. Returns false if the
+    /// connection is closed.
     public mutating func beginStream(
         _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
     ) -> Bool {
@@ -30,8 +31,8 @@ extension HTTPServer {
         return true
     }
 
-    /// Adds a piece to a stream. False: the piece was not taken, because the connection is gone or the client
-    /// reads so slowly that more than ``HTTP/Limits/outputBuffer`` would wait.
+    /// Appends a chunk to a stream. Returns false if the connection is closed, or if the client reads so
+    /// slowly that the output would exceed ``HTTP/Limits/outputBuffer``.
     public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], at now: Instant) -> Bool {
         guard let index = answering(id) else { return false }
         advance(to: now)
@@ -40,7 +41,7 @@ extension HTTPServer {
         return taken
     }
 
-    /// Whether the connection is open and waits for an answer, or for the rest of one.
+    /// Returns whether the connection is open and waiting for a response, or for the rest of one.
     public func isWaiting(_ id: ConnectionID) -> Bool { answering(id) != nil }
 
     /// Whether a stream is in progress on the connection.
@@ -48,28 +49,27 @@ extension HTTPServer {
         answering(id).map { table[$0].isStreaming } ?? false
     }
 
-    /// Bytes that wait to be written to the connection; 0 if it is gone.
+    /// Returns the number of bytes waiting to be written, or 0 if the connection is closed.
     public func outputCount(of id: ConnectionID) -> Int {
         table.index(of: id).map { table[$0].outputCount } ?? 0
     }
 
-    /// Tells with ``Inbound/drained(_:)``, once, when nothing waits to be written to the connection any more;
-    /// if that is so already, after the next ``flush(at:on:into:)``.
+    /// Requests one ``Inbound/drained(_:)`` event when the connection's output is empty. If it already is,
+    /// the event follows the next ``flush(at:on:into:)``.
     public mutating func reportDrain(of id: ConnectionID) {
         guard let index = table.index(of: id) else { return }
         table[index].reportsDrain = true
         touch(index)
     }
 
-    /// Lets the kernel hold no more than `bytes` that it has not sent yet for the connection, give or take a
-    /// segment, so that what a client does not read stays with the owner, who may not even have to keep it.
-    /// What is on its way to the client is not limited.
+    /// Limits the unsent data in the kernel's buffer to about `bytes`, so that a slow client's backlog stays
+    /// with the owner, which may be able to discard it. Data in flight is not limited.
     public mutating func limitUnsent(_ id: ConnectionID, to bytes: Int32) {
         guard let index = table.index(of: id) else { return }
         table[index].socket.limitUnsent(to: bytes)
     }
 
-    /// Ends a stream, after a last piece. The next pipelined request may come into the inbox.
+    /// Ends a stream with a final chunk. The next pipelined request may be added to the inbox.
     public mutating func endStream(
         _ id: ConnectionID, _ last: [UInt8] = [], at now: Instant, into inbox: inout [Inbound]
     ) {
@@ -80,12 +80,12 @@ extension HTTPServer {
         surface(index, into: &inbox)
     }
 
-    /// Whether the end of the connection shall be reported as ``Inbound/closed(_:)`` even while no request is
-    /// under way, and as soon as the client ends its side: that is how the death of a peer's process is
-    /// noticed, and a client that no longer waits for a long poll. A watched client cannot half-close.
+    /// Sets whether ``Inbound/closed(_:)`` is reported even without a request in flight, and as soon as the
+    /// client closes its side. This detects a crashed peer process, or a client that has abandoned a long
+    /// poll. A watched client can't half-close.
     ///
-    /// A client that vanishes without an end, because its power or its network fails, is missed as well
-    /// (``expectLife(of:within:)``).
+    /// TCP keepalive also detects a client that vanishes because of a power or network failure
+    /// (``enableKeepalive(on:timeout:)``).
     public mutating func watch(_ id: ConnectionID, _ isWatched: Bool = true) {
         guard let index = table.index(of: id) else { return }
         if isWatched != table[index].isWatched {
@@ -93,7 +93,7 @@ extension HTTPServer {
         }
         table[index].isWatched = isWatched
         guard isWatched, table[index].peerHasEnded else { return }
-        // The end came before the wish: settle closes the connection.
+        // The client has already closed its side, so the next flush closes the connection.
         touch(index)
     }
 
@@ -106,33 +106,34 @@ extension HTTPServer {
         if table[index].peerHasEnded { touch(index) }
     }
 
-    /// How long a watched client may be silent, although it is asked for a sign of life.
+    /// How long a watched client may leave keepalive probes unanswered.
     static var patience: Instant.Span { .seconds(30) }
 
-    /// Ends the connection when the client's machine has not been heard for so long, although it is asked for
-    /// a sign of life every few seconds. For streams that may have nothing to tell for hours.
+    /// Enables TCP keepalive, with a probe every few seconds, and closes the connection if the client's host
+    /// is silent for `timeout`. Intended for streams that may be idle for hours.
     public mutating func expectLife(of id: ConnectionID, within patience: Instant.Span) {
         guard let index = table.index(of: id) else { return }
         table[index].socket.expectLife(within: patience)
     }
 
-    /// How long ago the client's machine was last heard; zero if the connection is gone. Of a watched client
-    /// that is there it is seldom more than ``Platform/Descriptor/probeInterval``.
+    /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
+    /// For a live, watched client it rarely exceeds ``Platform/Descriptor/probeInterval``.
     public func silence(of id: ConnectionID) -> Instant.Span {
         table.index(of: id).map { table[$0].socket.silence } ?? .zero
     }
 
-    /// Closes a connection at once, with what was not written yet. Nothing is reported.
+    /// Closes a connection immediately and discards its unwritten output. No event is reported.
     public mutating func close(_ id: ConnectionID) {
         guard let index = table.index(of: id) else { return }
         remove(index)
     }
 
-    /// Hands the next request to the owner if there is one and none is under way.
+    /// Passes the next request to the owner, unless one is already in flight.
     mutating func surface(_ index: Int, into inbox: inout [Inbound]) {
         guard let request = table[index].nextRequest() else { return }
         if table[index].reserved == .unproven {
-            // It is the first one, so it came with a read, after which the connection is settled.
+            // This is the first request, so it came from a read and the connection will be flushed
+            // afterwards.
             guard reserve.isFor(request) else { return table[index].respond(Self.refusal, at: moment) }
             table[index].reserved = .rightly
         }

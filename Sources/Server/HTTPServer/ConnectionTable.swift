@@ -2,17 +2,17 @@ import HTTP
 import Platform
 import Primitives
 
-/// The open connections by slot number. Free slots hold nothing but the generation of the next connection.
+/// The open connections, by slot number. A free slot stores only the generation of its next connection.
 struct ConnectionTable: ~Copyable {
     private struct Place {
         var generation: UInt32 = 0
         var isOpen = false
-        /// The tick of the slot's valid entry in the wheel. It outlives the connection, so that slots that
-        /// are used again and again leave no more than one entry behind.
+        /// The tick of the slot's current timer wheel entry. It outlives the connection, so that a frequently
+        /// reused slot leaves at most one stale entry.
         var scheduled = DeadlineWheel.none
     }
 
-    // Slots cannot be copied, so an array cannot hold them. Initialized exactly where a place is open.
+    // Manually allocated, because slots are noncopyable. Exactly the open slots are initialized.
     private var slots: UnsafeMutablePointer<Slot>
     private var capacity = 64
     private var places: [Place] = []
@@ -26,7 +26,7 @@ struct ConnectionTable: ~Copyable {
         slots.deallocate()
     }
 
-    /// Puts a connection into a free slot.
+    /// Stores a connection in a free slot.
     mutating func insert(_ slot: consuming Slot) -> ConnectionID {
         let index = free.popLast().map(Int.init) ?? addPlace()
         (slots + index).initialize(to: slot)
@@ -45,7 +45,7 @@ struct ConnectionTable: ~Copyable {
         count -= 1
     }
 
-    /// The slot number of a connection that is still open.
+    /// Returns the slot number of a connection if it is still open.
     func index(of id: ConnectionID) -> Int? {
         let index = Int(id.slot)
         guard index < places.count, places[index].isOpen, places[index].generation == id.generation else {
@@ -54,23 +54,21 @@ struct ConnectionTable: ~Copyable {
         return index
     }
 
-    /// The identifier of the connection in an open slot.
+    /// Returns the ID of the connection in an open slot.
     func id(at index: Int) -> ConnectionID {
         ConnectionID(slot: UInt32(index), generation: places[index].generation)
     }
 
-    /// Whether there is a connection in this slot.
     func isOpen(_ index: Int) -> Bool { index < places.count && places[index].isOpen }
 
-    /// How many slots there are, open or not.
+    /// The number of slots, including free ones.
     var slotCount: Int { places.count }
 
-    /// The tick of the slot's valid entry in the wheel.
+    /// Returns the tick of the slot's current timer wheel entry.
     func scheduled(_ index: Int) -> Int64 { places[index].scheduled }
-    /// Notes the tick of the slot's valid entry in the wheel.
     mutating func setScheduled(_ index: Int, _ tick: Int64) { places[index].scheduled = tick }
 
-    /// An open slot, in place.
+    /// Accesses an open slot in place.
     subscript(index: Int) -> Slot {
         unsafeAddress {
             precondition(places[index].isOpen)
@@ -85,7 +83,7 @@ struct ConnectionTable: ~Copyable {
     private mutating func addPlace() -> Int {
         if places.count == capacity {
             let larger = UnsafeMutablePointer<Slot>.allocate(capacity: capacity * 2)
-            // No place is free here, so all slots are initialized.
+            // The table grows only when no slot is free, so all slots are initialized.
             larger.moveInitialize(from: slots, count: capacity)
             slots.deallocate()
             slots = larger

@@ -2,19 +2,19 @@ import HTTP
 import Platform
 import TLS
 
-// Clients who speak TLS and those who don't come to the same port. The first byte tells which: a handshake
-// begins with 22 (RFC 8446, section 5.1), which no request does.
+// TLS and plaintext clients share one port. The first byte distinguishes them: a TLS handshake starts with 22
+// (RFC 8446, section 5.1), and no HTTP request does.
 
 extension HTTPServer {
     private static var handshakeByte: UInt8 { 22 }
 
-    /// Who is at the other end of a connection; nobody who has shown anything if it is gone.
+    /// Returns the client's address and TLS details, or empty information if the connection is closed.
     public func visitor(of id: ConnectionID) -> Visitor {
         table.index(of: id).map { table[$0].visitor } ?? Visitor()
     }
 
-    /// Whether a client who has just said its first word wants TLS. Then the connection is out of this
-    /// thread's hands for a moment.
+    /// Checks whether a client's first byte starts a TLS handshake. If so, hands the connection to the
+    /// handshake thread and returns true.
     mutating func beginsHandshake(_ index: Int, on poller: borrowing Poller) -> Bool {
         guard table[index].privacy == .unknown, let handshakes else { return false }
         guard table[index].socket.nextByte == Self.handshakeByte else {
@@ -33,8 +33,8 @@ extension HTTPServer {
         return true
     }
 
-    /// Decrypts what has come in this turn, all in a row. If the owner does not ask for that after the last
-    /// ``handle(_:at:on:into:)``, the requests come into the inbox with the end of the turn.
+    /// Decrypts all records read in this iteration as one batch. If the owner does not call this after the
+    /// last ``handle(_:at:on:into:)``, the requests are added to the inbox by the next flush.
     public mutating func decrypt(into inbox: inout [Inbound]) {
         for place in fetched.indices {
             if let index = table.index(of: fetched[place]) { receive(index, into: &inbox) }
@@ -42,7 +42,7 @@ extension HTTPServer {
         fetched.removeAll(keepingCapacity: true)
     }
 
-    /// Goes on with the connections whose handshakes have ended, and closes those whose certificates are no
+    /// Resumes the connections whose handshakes have finished, and closes those whose certificates are no
     /// longer accepted.
     mutating func takeEncrypted(on poller: borrowing Poller, into inbox: inout [Inbound]) {
         handshakes?.ended.drain(into: &ended)
@@ -55,7 +55,7 @@ extension HTTPServer {
         for end in ended {
             let id = ConnectionID(
                 slot: UInt32(end.connection >> 32), generation: UInt32(truncatingIfNeeded: end.connection))
-            // It may have been given up meanwhile.
+            // The connection may have been closed during the handshake.
             guard let index = table.index(of: id), table[index].privacy == .handshake else { continue }
             guard let session = end.takeSession() else {
                 counters.failedHandshakes += 1

@@ -3,61 +3,62 @@ public import Platform
 public import Primitives
 public import TLS
 
-/// An HTTP/1.1 server without a thread of its own: it drives ``HTTP/Connection``s on its owner's
+/// An HTTP/1.1 server without its own thread. It drives ``HTTP/Connection``s on its owner's
 /// ``Platform/Poller``.
 ///
-/// The owner's turn: wait in the poller; `handle` each ready token that the server `owns`; `expire`; deal
-/// with the inbox, answering at once or later; `flush`. Whatever a turn wrote to one connection leaves in one
-/// system call. If there is something in the inbox after `flush`, the next wait must not block.
+/// In each event loop iteration, the owner waits on the poller, calls `handle` for each ready token that the
+/// server `owns`, calls `expire`, processes the inbox (responding now or later), and calls `flush`. An
+/// iteration's output for one connection is written in a single system call. If the inbox is not empty after
+/// `flush`, the next wait must not block.
 public struct HTTPServer: ~Copyable {
-    /// What the server has done since it was made.
+    /// The server's counters since it was created.
     public struct Counters: Sendable, Equatable {
-        /// Connections that were accepted, those beyond the limit among them.
+        /// Accepted connections, including those over the limit.
         public var accepted: UInt64 = 0
-        /// Connections beyond ``HTTPServer/maxConnections`` that no place was kept for, and accepts that
-        /// failed for want of descriptors or memory.
+        /// Connections over ``HTTPServer/maxConnections`` that did not qualify for a reserved slot, and
+        /// accepts that failed for lack of descriptors or memory.
         public var refused: UInt64 = 0
-        /// Connections that have ended, for whatever reason.
+        /// Connections that were closed, for any reason.
         public var closed: UInt64 = 0
-        /// Requests that were handed to the owner.
+        /// Requests passed to the owner.
         public var requests: UInt64 = 0
-        /// Handshakes that have failed.
+        /// Failed TLS handshakes.
         public var failedHandshakes: UInt64 = 0
         /// Bytes read from sockets.
         public var bytesReceived: UInt64 = 0
         /// Bytes written to sockets.
         public var bytesSent: UInt64 = 0
 
-        /// Nothing done yet.
+        /// Creates zeroed counters.
         public init() {}
     }
 
-    /// Places for connections beyond ``HTTPServer/maxConnections``, kept for certain requests, so that they
-    /// come through however many others there are.
+    /// Connection slots beyond ``HTTPServer/maxConnections`` that are reserved for certain requests, so that
+    /// those get through under any load.
     ///
-    /// Whoever connects has such a place until its first request shows whether it is for that; if not, it is
-    /// answered 503 and the connection is closed.
+    /// A connection over the limit holds a reserved slot until its first request arrives. If that request
+    /// does not qualify, it gets a 503 response and the connection is closed.
     public struct Reserve: Sendable {
-        /// How many there are.
+        /// The number of reserved slots.
         public var places: Int
-        /// Whether a request, whose head alone may be there, is one of those that they are for.
+        /// Returns whether a request qualifies for a reserved slot. Its body may not have arrived yet.
         public var isFor: @Sendable (Request) -> Bool
 
-        /// Keeps so many places for these requests. With none the places serve to tell clients why they are
-        /// refused.
+        /// Reserves slots for the matching requests. If none match, the slots only serve to send clients the
+        /// 503 response.
         public init(places: Int = 128, isFor: @escaping @Sendable (Request) -> Bool = { _ in false }) {
             self.places = places
             self.isFor = isFor
         }
     }
 
-    /// Decides about a request when its head is complete and before its body is read, as
-    /// ``HTTP/Connection/Admission`` does.
+    /// Admits or rejects a request after its head has arrived and before its body is read, like
+    /// ``HTTP/Connection/Admission``.
     public typealias Admission = @Sendable (Request, Visitor) -> Response?
 
-    /// How many connections may be open; further ones have places in the ``Reserve``, if they are for it.
+    /// The maximum number of open connections, not counting the ``Reserve``.
     public let maxConnections: Int
-    /// What was done so far.
+    /// The counters since the server was created.
     public internal(set) var counters = Counters()
 
     let limits: Limits
@@ -65,38 +66,39 @@ public struct HTTPServer: ~Copyable {
     let admission: Admission?
     let handshakes: Handshakes?
     var ended: [Handshakes.Ended] = []
-    /// The connections whose records were read in this turn, and are still to be decrypted.
+    /// The connections whose TLS records were read in this iteration and are not decrypted yet.
     var fetched: [ConnectionID] = []
     let reserve: Reserve
-    /// The connections with places in the reserve, in the order in which they came.
+    /// The connections in reserved slots, oldest first.
     var reserved: [UInt32] = []
     var acceptor: Acceptor
     var table = ConnectionTable()
     var wheel: DeadlineWheel
     var moment: Moment
-    /// Slots that something happened to in this turn.
+    /// The slots that changed in this iteration.
     var touched: [UInt32] = []
     var settling: [UInt32] = []
-    /// Slots with streams that wait for their turn to be written.
+    /// The slots whose streams are queued for writing.
     var streams = FIFO<UInt32>()
     var due: [(slot: UInt32, tick: Int64)] = []
-    /// The bytes of all bodies that are still arriving.
+    /// The total size of all request bodies that are still arriving.
     var bodyBytes = 0
     /// The slots whose arriving bodies have grown large since ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
     /// The bytes in the output buffers of all connections.
     public internal(set) var bufferedOutput = 0
-    /// By their numbers.
+    /// The client accounts, indexed by account number.
     public internal(set) var accounts: [Account] = []
-    /// One receive buffer for all connections: only what a request leaves unfinished is kept for each.
+    /// The receive buffer that all connections share. A connection keeps only the bytes of an incomplete
+    /// request.
     let buffer: ReceiveBuffer
 
-    /// Listens on `host:port` (`:port` for every address, port 0 for any port) without accepting yet.
+    /// Listens on `host:port` (`:port` for all interfaces, port 0 for any port), but does not accept yet.
     ///
-    /// `name` goes into the `Server` field. `tag` is the top byte of every token that the server gives to the
-    /// poller, so that the owner can keep its own tokens apart. `admission` may refuse a request before its
-    /// body is read. With `handshakes`, clients may speak TLS; who does not is served in plain text, unless
-    /// `admission` and the owner refuse that.
+    /// `name` is sent in the `Server` header field. `tag` is the top byte of every poller token of this
+    /// server, so that the owner can tell them from its own. `admission` may reject a request before its body
+    /// is read. With `handshakes`, clients may use TLS; plaintext clients are still served unless `admission`
+    /// or the owner rejects them.
     public init(
         listeningOn address: String, limits: Limits = Limits(), maxConnections: Int = 10_000,
         reserve: Reserve = Reserve(), name: String = "parley", tag: UInt8 = 0x48,
@@ -116,10 +118,10 @@ public struct HTTPServer: ~Copyable {
         buffer = ReceiveBuffer(capacity: 64 * 1024)
     }
 
-    /// Where the server listens, with the real port.
+    /// The listening address, with the actual port.
     public var boundAddress: SocketAddress { acceptor.address }
 
-    /// Open connections, those with places in the reserve among them.
+    /// The number of open connections, including those in reserved slots.
     public var openConnections: Int { table.count }
 
     /// When ``expire(at:on:into:)`` and ``flush(at:on:into:)`` are due.
@@ -130,18 +132,19 @@ public struct HTTPServer: ~Copyable {
     /// Whether a token that the poller reports is one of this server's.
     public func owns(_ token: UInt64) -> Bool { UInt8(token >> 56) == tag }
 
-    /// Begins to accept connections.
+    /// Starts accepting connections.
     public mutating func register(with poller: borrowing Poller) throws(SystemError) {
         try acceptor.start(on: poller)
         guard let handshakes else { return }
         try poller.add(handshakes.ended.bell.descriptor, token: Self.token(tag, Self.bellSlot, 0), for: .read)
     }
 
-    /// What stands in the token of the handshakes' bell.
+    /// The slot number in the poller token that signals finished handshakes.
     private static var bellSlot: UInt32 { .max - 1 }
 
-    /// Lets connections end after one more answer at most: to the request under way, or to one that
-    /// is on its way. Those that have been quiet end now. Watched ones go on, and so do later ones.
+    /// Starts a graceful shutdown. Each connection closes after at most one more response, to a request that
+    /// is in flight or arriving. Idle connections close now. Watched connections and later ones are not
+    /// affected.
     public mutating func finishConnections(at now: Instant) {
         advance(to: now)
         for index in 0..<table.slotCount where table.isOpen(index) && !table[index].isWatched {
@@ -150,16 +153,16 @@ public struct HTTPServer: ~Copyable {
         }
     }
 
-    /// Whether no connection is open but watched ones.
+    /// Whether only watched connections remain open.
     public var isQuiet: Bool {
         !(0..<table.slotCount).contains { table.isOpen($0) && !table[$0].isWatched }
     }
 
-    /// Lets nobody else connect. Who has begun to is let in for as long as a handshake takes, so that the
-    /// owner can end the server a moment later without resetting anybody.
+    /// Stops new TCP handshakes but lets those in progress complete, so that the owner can stop the server
+    /// shortly afterwards without resetting any client.
     public func dropNewcomers() { acceptor.dropNewcomers() }
 
-    /// Deals with one readiness report whose token the server owns. What comes of it goes into the inbox.
+    /// Handles a readiness event for one of the server's tokens, and adds the resulting events to the inbox.
     public mutating func handle(
         _ ready: Poller.Ready, at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]
     ) {
@@ -168,7 +171,7 @@ public struct HTTPServer: ~Copyable {
         guard slot != .max else { return acceptWaiting(on: poller) }
         guard slot != Self.bellSlot else { return takeEncrypted(on: poller, into: &inbox) }
         let index = Int(slot)
-        // A report may be older than the connection that has the slot now.
+        // The event may belong to an earlier connection in the same slot.
         guard table.isOpen(index), token(at: index) == ready.token else { return }
         if ready.isWritable && table[index].isBlocked {
             table[index].isBlocked = false
@@ -183,7 +186,7 @@ public struct HTTPServer: ~Copyable {
         }
     }
 
-    /// Looks at the connections whose deadline has come. Follow it with ``flush(at:on:into:)``.
+    /// Handles the connections whose deadline has passed. Call ``flush(at:on:into:)`` afterwards.
     public mutating func expire(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         advance(to: now)
         acceptor.resume(at: now, on: poller)
@@ -195,7 +198,7 @@ public struct HTTPServer: ~Copyable {
             table.setScheduled(index, DeadlineWheel.none)
             guard table.isOpen(index) else { continue }
             if table[index].privacy == .handshake, table[index].deadline <= now {
-                // Nothing can be said to who has not finished shaking hands.
+                // No response can be sent before the TLS handshake has finished.
                 remove(index)
                 continue
             }
@@ -219,7 +222,7 @@ public struct HTTPServer: ~Copyable {
     }
 }
 
-/// Memory that is read into over and over again.
+/// A reusable read buffer.
 struct ReceiveBuffer: ~Copyable {
     let bytes: UnsafeMutableRawBufferPointer
 

@@ -1,44 +1,43 @@
 public import HTTP
 public import TLS
 
-/// A client's connection, for as long as it is open: a slot that was used again has another generation.
+/// Identifies an open client connection. A reused slot gets a new generation, so stale IDs never match.
 public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
-    /// The place in the server's table.
+    /// The index in the server's connection table.
     public let slot: UInt32
-    /// How often the place had been used before.
+    /// The number of times that the slot was used before.
     public let generation: UInt32
 
-    /// Makes the identifier with these numbers.
+    /// Creates an identifier.
     public init(slot: UInt32, generation: UInt32) {
         self.slot = slot
         self.generation = generation
     }
 
-    /// As in `17.2`: slot and generation.
+    /// The slot and generation, e.g. `17.2`.
     public var description: String { "\(slot).\(generation)" }
 }
 
-/// What a server knows of who is at the other end of a connection, whatever that one's requests say.
+/// The transport-level information about a client, independent of its requests.
 public struct Visitor: Sendable, Equatable {
-    /// Whether nobody on the way can read what is said.
+    /// Whether the connection uses TLS.
     public var isEncrypted = false
-    /// The certificate that was shown, if any was.
+    /// The client certificate, if one was presented.
     public var certificate: ClientCertificate?
-    /// The numeric address of the client's machine; empty if it is not known.
+    /// The client's IP address, or an empty string if it is unknown.
     public let address: String
 
-    /// Somebody who has shown nothing, in plain text.
+    /// Creates the information for a plaintext connection.
     public init(address: String = "") { self.address = address }
 }
 
-/// What a server hands to its owner.
+/// An event that the server passes to its owner.
 public enum Inbound: Sendable {
-    /// A whole request. The connection waits for exactly one answer; pipelined requests come after it.
+    /// A complete request, which needs exactly one response. Pipelined requests are passed on after that.
     case request(ConnectionID, Request)
-    /// The connection is gone, together with the request or the stream that was under way on it. Reported for
-    /// those, and for every connection that is watched; the identifier is dead.
+    /// The connection has closed, and its ID is no longer valid. Reported if a request or stream was in
+    /// flight, or if the connection was watched.
     case closed(ConnectionID)
-    /// Everything that waited to be written to the connection was written, as
-    /// ``HTTPServer/reportDrain(of:)`` asked to be told, once.
+    /// All buffered output has been written. Reported once per call of ``HTTPServer/reportDrain(of:)``.
     case drained(ConnectionID)
 }

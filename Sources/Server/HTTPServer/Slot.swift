@@ -3,54 +3,53 @@ import Platform
 import Primitives
 import TLS
 
-/// One open connection: the socket, the protocol's state, and what this turn has to do with them.
+/// An open connection: its socket, its HTTP state, and its pending work in this event loop iteration.
 struct Slot: ~Copyable {
     let socket: Descriptor
     var http: Connection
-    /// What the poller watches the socket for.
+    /// The events that the poller watches for.
     var interest: Poller.Interest = .read
     /// Whether the socket's buffer is full, so that writing waits for the poller.
     var isBlocked = false
-    /// Whether the slot is in the server's list of those to settle at the end of the turn.
+    /// Whether the slot is in the server's list of slots to flush.
     var isTouched = false
-    /// Whether the owner was given a request and has not answered it completely.
+    /// Whether the owner has a request to which it has not fully responded.
     var owesAnswer = false
-    /// Whether the owner wants to know when the connection ends.
+    /// Whether the owner is notified when the connection closes.
     var isWatched = false
     /// Whether the request in flight is cancelled when the client ends its side.
     var isLongPoll = false
-    /// Whether the owner wants to know when nothing waits to be written any more.
+    /// Whether the owner is notified when the output is drained.
     var reportsDrain = false
-    /// How many bytes of a body that is still arriving count for the connection.
+    /// The connection's share of ``HTTPServer/bodyBytes``.
     var bodyBytes = 0
     /// The connection's part of ``HTTPServer/bufferedOutput``.
     var countedOutput = 0
-    /// Whose it is, if its owner has said so; 0: nobody's.
+    /// The account that the owner assigned, or 0 for none.
     var account = 0
-    /// Set for a connection beyond the limit, which has one of the places kept for certain requests.
+    /// Set if the connection is over the limit and occupies a reserved slot.
     var reserved: Reserved?
 
-    /// Whether it is encrypted, as far as that is known.
     var privacy = Privacy.unknown
-    /// Who the client is, as far as that is known.
+    /// The client's address and TLS details.
     private(set) var visitor: Visitor
-    /// Keeps what `encryption` stands for.
+    /// Owns the session that `encryption` refers to.
     private var session: TLSSession?
     private var encryption: TLSSession.Reference?
 
     enum Privacy {
-        /// The client has not said anything yet.
+        /// The client has not sent anything yet.
         case unknown
         case none
-        /// It is being agreed upon, by somebody else: the socket is not to be used.
+        /// Another thread is performing the handshake, so the socket must not be used.
         case handshake
         case whole
     }
 
     enum Reserved {
-        /// It has not said yet what it wants, or was refused.
+        /// The client has not sent a request yet, or its request was rejected.
         case unproven
-        /// It is for a request that places are kept for.
+        /// The first request qualified for a reserved slot.
         case rightly
     }
 
@@ -61,10 +60,10 @@ struct Slot: ~Copyable {
     }
 }
 
-// Questions are asked here, where the slot is borrowed whole: reading `http` through the table from outside
-// would copy it, with every buffer's reference count, for each of them.
+// These accessors borrow the whole slot. Reading `http` through the table instead would copy it, and retain
+// all its buffers, on every access.
 extension Slot {
-    /// What came of a read.
+    /// The result of a read.
     enum Input {
         case bytes(Int)
         case end
@@ -72,17 +71,18 @@ extension Slot {
         case broken
     }
 
-    /// Takes what has come for a later ``receive(into:at:)``. False: the connection is not encrypted.
+    /// Reads TLS records for a later ``receive(into:at:)``. Returns false if the connection is not encrypted.
     mutating func fetch(through buffer: UnsafeMutableRawBufferPointer) -> Bool {
         encryption?.fetch(through: buffer) != nil
     }
 
-    /// Reads once and hands what came to the protocol.
+    /// Reads once and passes the bytes to the HTTP parser.
     mutating func receive(into buffer: UnsafeMutableRawBufferPointer, at moment: Moment) -> Input {
         switch encryption?.receive(into: buffer) ?? socket.receive(into: buffer) {
         case .moved(let count):
             http.received(UnsafeRawBufferPointer(rebasing: buffer[..<count]), at: moment)
-            // It may have come with the bytes; a socket tells of its end again.
+            // TLS may deliver the end of the stream together with data. A plain socket reports it on the next
+            // read.
             if encryption?.hasEnded == true { http.receivedEnd(at: moment) }
             return .bytes(count)
         case .ended:
@@ -93,7 +93,7 @@ extension Slot {
         }
     }
 
-    /// From now on all is read and written by this session.
+    /// Routes all further reads and writes through this TLS session.
     mutating func encrypt(by session: consuming TLSSession, _ certificate: ClientCertificate?) {
         encryption = session.reference
         self.session = consume session
@@ -105,32 +105,33 @@ extension Slot {
     /// Whether the client's certificate is no longer accepted.
     var isCertificateWithdrawn: Bool { encryption?.isWithdrawn == true }
 
-    /// The next request, if there is one and none is under way; the owner then owes an answer.
+    /// Returns the next request, unless one is in flight. The owner must then respond to it.
     mutating func nextRequest() -> Request? {
         guard !owesAnswer, let request = http.nextRequest() else { return nil }
         owesAnswer = true
         return request
     }
 
-    /// Answers the request under way.
+    /// Responds to the request in flight.
     mutating func respond(_ response: Response, at moment: Moment) {
         (owesAnswer, isLongPoll) = (false, false)
         http.respond(response, at: moment)
     }
 
-    /// Ends the stream under way.
+    /// Ends the current stream.
     mutating func endStream(_ last: [UInt8], at moment: Moment) {
         (owesAnswer, isLongPoll) = (false, false)
         http.endStream(last, at: moment)
     }
 
-    /// Whether there is output and the socket may take it.
+    /// Whether there is output and the socket is not blocked.
     var wantsWrite: Bool { !isBlocked && http.outputCount > 0 }
 
-    /// One write of all output: how much the socket took, or nil if the connection is broken.
+    /// Writes the buffered output once. Returns the number of bytes written, or nil if the connection is
+    /// broken.
     mutating func write(at moment: Moment) -> Int? {
         let waiting = http.outputCount
-        // A closure that borrowed the socket would borrow the slot, and `http` would be copied.
+        // Capturing the socket would borrow the slot and force a copy of `http`.
         let (number, encryption) = (socket.number, encryption)
         switch http.withOutput({ encryption?.send($0) ?? Descriptor.send($0, to: number) }) {
         case .moved(let count):
@@ -145,11 +146,11 @@ extension Slot {
         }
     }
 
-    /// Carries out the end of the sending side if it is due; true if the connection is over.
+    /// Shuts down the sending side if that is due. Returns true if the connection should be closed.
     mutating func finish(at moment: Moment) -> Bool {
         if http.wantsShutdown {
             encryption?.finishSending()
-            // What still comes is thrown away: nobody has to decrypt it.
+            // Further input is discarded, so it need not be decrypted.
             encryption = nil
             socket.finishSending()
             http.didShutdown(at: moment)
@@ -157,30 +158,29 @@ extension Slot {
         return http.shouldClose || (isWatched || isLongPoll) && http.peerHasEnded
     }
 
-    /// What the poller should watch the socket for.
+    /// The events that the poller should watch for.
     var wantedInterest: Poller.Interest {
         var interest: Poller.Interest = http.wantsRead ? .read : []
         if isBlocked { interest.insert(.write) }
         return interest
     }
 
-    /// When the connection must be looked at.
+    /// The connection's next timeout.
     var deadline: Instant { http.deadline }
 
-    /// How many bytes are here of a body that is still arriving.
+    /// The number of bytes received of an incomplete request body.
     var arrivingBytes: Int { http.arrivingBytes }
 
-    /// Whether a stream is under way.
     var isStreaming: Bool { http.isStreaming }
 
-    /// Whether the owner is to be told now that nothing waits any more; it is told once.
+    /// Returns true, once per request by the owner, when the output has drained.
     mutating func takeDrainReport() -> Bool {
         guard reportsDrain, http.outputCount == 0 else { return false }
         reportsDrain = false
         return true
     }
 
-    /// Bytes that wait to be written.
+    /// The number of bytes waiting to be written.
     var outputCount: Int { http.outputCount }
 
     /// Returns by how much the output buffer has grown since the last call.
@@ -192,7 +192,7 @@ extension Slot {
     /// Whether the client has ended its side.
     var peerHasEnded: Bool { http.peerHasEnded }
 
-    /// Tells the protocol about its deadline if it has come.
+    /// Handles the connection's timeout if it has passed.
     mutating func expire(at moment: Moment) {
         if http.deadline <= moment.now { http.expire(at: moment) }
     }

@@ -1,4 +1,5 @@
-// Between sockets and connections: reading as reports come in, writing once at the end of the turn.
+// Socket I/O. Reads happen as readiness events arrive; writes happen once, at the end of the event loop
+// iteration.
 
 import Glibc
 import HTTP
@@ -6,11 +7,11 @@ public import Platform
 public import Primitives
 
 extension HTTPServer {
-    /// Ends the turn: one write for each connection that has output, then what follows from it. Requests that
-    /// were held back and connections that broke come into the inbox.
+    /// Ends the iteration with one write per connection that has output. Adds pipelined requests and closed
+    /// connections to the inbox.
     ///
-    /// Answers go first, all of them. Of the streams only a bounded number has its turn; the others have it
-    /// in the next calls, in order, and ``deadline`` is now.
+    /// All ordinary responses are written first, then a bounded number of streams. The remaining streams are
+    /// written by later calls, in order, and ``deadline`` is immediate until then.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         decrypt(into: &inbox)
         guard !touched.isEmpty || !streams.isEmpty else { return }
@@ -27,7 +28,7 @@ extension HTTPServer {
         flushStreams(on: poller, into: &inbox)
     }
 
-    /// Settles the streams whose turn it is.
+    /// Flushes the next batch of queued streams.
     private mutating func flushStreams(on poller: borrowing Poller, into inbox: inout [Inbound]) {
         var writes = 0
         let sent = counters.bytesSent
@@ -44,12 +45,12 @@ extension HTTPServer {
         table.isOpen(Int(slot)) && table[Int(slot)].isTouched
     }
 
-    /// How many streams are written to in one turn: half a millisecond's work.
+    /// The maximum number of streams written per iteration, which takes about half a millisecond.
     static let streamsPerTurn = 128
-    /// How many bytes of streams are written in one turn, give or take one stream's output.
+    /// The budget of stream bytes per iteration. The last stream may exceed it.
     static let streamBytesPerTurn: UInt64 = 1 << 20
 
-    /// Notes that a connection must be looked at when the turn ends.
+    /// Marks a connection to be flushed at the end of the iteration.
     mutating func touch(_ index: Int) {
         bufferedOutput += table[index].takeOutputGrowth()
         guard !table[index].isTouched else { return }
@@ -57,7 +58,7 @@ extension HTTPServer {
         touched.append(UInt32(index))
     }
 
-    /// Reads once; what is left makes the poller report again.
+    /// Reads once. The poller reports the socket again if more data remains.
     mutating func receive(_ index: Int, into inbox: inout [Inbound]) {
         switch table[index].receive(into: buffer.bytes, at: moment) {
         case .bytes(let count):
@@ -72,8 +73,8 @@ extension HTTPServer {
         surface(index, into: &inbox)
     }
 
-    /// Counts what has come of a body. Where all bodies together are more than there is room for, the ones
-    /// that grow are refused, down to the last one.
+    /// Updates the total size of the arriving bodies. While it exceeds the limit, a large body that grows is
+    /// rejected, unless it is the only one.
     mutating func countBody(of index: Int) {
         let count = table[index].arrivingBytes
         if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
@@ -86,13 +87,13 @@ extension HTTPServer {
         countBody(of: index)
     }
 
-    /// Bodies up to this size are not refused for the sake of others.
+    /// Bodies up to this size are never rejected because of the total limit.
     private static var smallBody: Int { 64 * 1024 }
 
     private mutating func settle(_ index: Int, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         table[index].isTouched = false
         if table[index].privacy == .handshake {
-            // Only its end, or its deadline, can have come nearer.
+            // During a handshake, only a close or a timeout can be due.
             if table[index].http.shouldClose { return remove(index) }
             return schedule(index, table[index].deadline)
         }
@@ -117,7 +118,7 @@ extension HTTPServer {
         schedule(index, table[index].deadline)
     }
 
-    /// Makes sure that ``expire(at:on:into:)`` looks at a connection no later than its deadline.
+    /// Ensures that ``expire(at:on:into:)`` checks a connection no later than its deadline.
     mutating func schedule(_ index: Int, _ deadline: Instant) {
         guard deadline != .never else { return }
         let tick = wheel.tick(for: deadline)
@@ -126,7 +127,7 @@ extension HTTPServer {
         wheel.insert(UInt32(index), at: tick)
     }
 
-    /// Closes a connection and tells the owner if it cares.
+    /// Closes a connection, and notifies the owner if it is watched or has a request in flight.
     mutating func drop(_ index: Int, into inbox: inout [Inbound]) {
         if table[index].owesAnswer || table[index].isWatched { inbox.append(.closed(table.id(at: index))) }
         remove(index)
@@ -156,7 +157,7 @@ extension HTTPServer {
 }
 
 extension HTTPServer {
-    /// What a client is told for whom there is no place.
+    /// The response for a client over the connection limit.
     static let refusal = refusal("too many connections")
 
     private static func refusal(_ detail: StaticString) -> Response {
@@ -171,10 +172,10 @@ extension HTTPServer {
         return response
     }
 
-    /// How long somebody with a place in the reserve may take to say what it is for.
+    /// How long a connection in a reserved slot may take to send its request head.
     private static let reservedHeadTimeout = Instant.Span.seconds(1)
 
-    /// Takes connections from the listener, a bounded number each turn.
+    /// Accepts a bounded number of pending connections.
     mutating func acceptWaiting(on poller: borrowing Poller) {
         for _ in 0..<Acceptor.perTurn {
             let socket = acceptor.accept(at: moment.now, on: poller, refused: &counters.refused)
@@ -199,7 +200,8 @@ extension HTTPServer {
             do throws(SystemError) {
                 try poller.add(table[index].socket, token: token(at: index), for: .read)
             } catch {
-                // The kernel's limit of watched descriptors: as bad as having none left.
+                // The kernel's limit on watched descriptors was reached. Treat it like running out of
+                // descriptors.
                 if !isReserved { counters.refused += 1 }
                 remove(index)
                 continue
@@ -208,7 +210,8 @@ extension HTTPServer {
         }
     }
 
-    /// Makes room in the reserve: whoever connects and says nothing must not keep out those that it is for.
+    /// Evicts the oldest unqualified connection from the reserve, so that silent clients can't lock out
+    /// qualifying requests.
     private mutating func dropUnproven() -> Bool {
         let oldest = reserved.first { table[Int($0)].reserved == .unproven }
         guard let oldest else { return false }
@@ -216,14 +219,15 @@ extension HTTPServer {
         return true
     }
 
-    /// A connection that must soon say what it is for, and whose requests have no bodies that are for others.
+    /// Creates a connection for a reserved slot. It has a short head timeout, and rejects other requests
+    /// before reading their bodies.
     private func reservedConnection(for visitor: Visitor) -> Connection {
         var limits = limits
         limits.headTimeout = Self.reservedHeadTimeout
         return Connection(limits: limits, at: moment, admission: admission(for: visitor, isReserved: true))
     }
 
-    /// What decides about the requests of a connection.
+    /// Returns the admission check for this connection's requests, or nil if all are admitted.
     func admission(for visitor: Visitor, isReserved: Bool = false) -> Connection.Admission? {
         let (reserve, admission) = (reserve, admission)
         if isReserved {

@@ -1,6 +1,6 @@
 import Primitives
 
-/// What the transport knows about one peer: what waits for it, and whether it is worth trying.
+/// The transport's state for one peer: its send queue, addresses and connection backoff.
 struct Peer {
     struct Batch {
         let number: UInt64
@@ -8,15 +8,14 @@ struct Peer {
         let body: [UInt8]
     }
 
-    /// Where it is.
     private(set) var route = Route()
-    /// Transfers under way to this peer.
+    /// The number of transfers in flight to this peer.
     var inFlight = 0
-    /// Until when batches fail at once, because connecting failed.
+    /// Batches fail immediately until this time, because a connection attempt failed.
     private(set) var restsUntil = Instant.zero
     private var rest = Instant.Span.zero
     private var queue: [Batch] = []
-    /// The first batch of the queue; those before it are gone.
+    /// The index of the first queued batch. Earlier entries have been dequeued.
     private var head = 0
     private(set) var queuedBytes = 0
 
@@ -42,51 +41,51 @@ struct Peer {
         return batch
     }
 
-    /// Connecting failed: each failure in a row doubles the rest.
+    /// Records a connection failure. Each consecutive failure doubles the backoff.
     mutating func becomeUnreachable(at now: Instant, _ limits: PeerTransport.Limits) {
-        // Several transfers fail together; only the first of them counts.
+        // Concurrent transfers fail together, so count only the first.
         guard restsUntil <= now else { return }
         rest = rest == .zero ? limits.retryAtLeast : min(rest + rest, limits.retryAtMost)
         restsUntil = now + rest
         route.turn()
     }
 
-    /// The peer was found at these addresses, or again there.
+    /// Updates the peer's resolved addresses.
     mutating func locate(_ addresses: [String], of place: String) {
-        // What failed at another address says nothing about this one.
+        // Failures at the previous address do not apply to the new one.
         if route.replace(with: addresses, of: place) { becomeReachable() }
     }
 
-    /// Somebody else answered.
+    /// Switches to the next address, because a different node responded at the current one.
     mutating func becomeMistaken() { route.turn() }
 
-    /// The peer was reached.
+    /// Resets the backoff.
     mutating func becomeReachable() {
         rest = .zero
         restsUntil = .zero
     }
 }
 
-/// The addresses that a peer's name stands for, and which of them is in use.
+/// The resolved addresses of a peer, and the one in use.
 struct Route {
-    /// How many are kept.
+    /// The maximum number of addresses.
     static let limit = 8
 
     private var place = ""
     private var addresses: [String] = []
     private var current = 0
 
-    /// Whether there is any.
+    /// Whether there is at least one address.
     var isKnown: Bool { !addresses.isEmpty }
 
-    /// Where to connect; nil if that is what the URL says, which costs libcurl less.
+    /// The address to connect to, or nil if it equals the URL's authority, which is cheaper for libcurl.
     var address: String? {
         if isPlanted(.transportLooksUp) { return nil }
         guard isKnown, addresses[current] != place else { return nil }
         return addresses[current]
     }
 
-    /// Goes on with the address in use if it is still among them; true if another is in use now.
+    /// Replaces the addresses, and keeps the current one if it is still listed. Returns true if it changed.
     mutating func replace(with found: [String], of place: String) -> Bool {
         let used = isKnown ? addresses[current] : nil
         self.place = place
@@ -96,20 +95,19 @@ struct Route {
         return kept == nil
     }
 
-    /// The address in use does not lead to the peer: the next one may.
+    /// Switches to the next address after a failure.
     mutating func turn() { if isKnown { current = (current + 1) % addresses.count } }
 }
 
-/// How a transfer gets on, by looks at it from time to time.
+/// Detects a stalled transfer by sampling its progress.
 struct Motion {
-    /// When it last moved, as far as is known.
+    /// When progress was last observed.
     private var since: Instant
     private var last: Int64?
 
     init(at now: Instant) { since = now }
 
-    /// Takes in a look, which gives a number that changes while the transfer moves; true if it has stood
-    /// still for `limit`.
+    /// Records a sample of the progress counter. Returns true if it has not changed for `limit`.
     mutating func hasStopped(_ look: Int64, for limit: Instant.Span, at now: Instant) -> Bool {
         if isPlanted(.endsMovingBatch) { last = look }
         if let last, last != look { since = now }
@@ -118,19 +116,19 @@ struct Motion {
     }
 }
 
-/// A large resource that is pulled in ranges.
+/// A download of a large resource in ranges.
 struct Fetch {
     let id: UInt64
     let peer: NodeID
     let url: String
-    /// Where the next range begins.
+    /// The offset of the next range.
     var offset: UInt64
-    /// How many bytes may still come.
+    /// The number of bytes that may still be downloaded.
     var left: UInt64
-    /// The size of the whole resource, once a range has told it.
+    /// The size of the whole resource, once a response has reported it.
     var total: UInt64?
-    /// How many bytes the next range asks for: what the line carries in about a second, so that the owner
-    /// hears of each soon, and a broken connection costs little.
+    /// The size of the next range. It is adjusted to about one second of the link's throughput, so that the
+    /// owner sees steady progress and a broken connection loses little.
     private(set) var chunk: Int
     private var askedAt = Instant.zero
 
@@ -144,14 +142,14 @@ struct Fetch {
 
     mutating func ask(at now: Instant) { askedAt = now }
 
-    /// A whole range has come.
+    /// Adjusts the range size after a range has arrived.
     mutating func pace(at now: Instant, _ limits: PeerTransport.Limits) {
         let took = now - askedAt
         if took > .seconds(1) { chunk = max(chunk / 2, min(Self.leastChunk, limits.fetchChunk)) }
         if took < .milliseconds(250) { chunk = min(chunk * 2, limits.fetchChunk) }
     }
 
-    /// The first byte, the last byte and the size of `bytes 0-99/1000` (RFC 9110, section 14.4).
+    /// Parses a `Content-Range` value such as `bytes 0-99/1000` (RFC 9110, section 14.4).
     static func parse(contentRange text: String) -> (first: UInt64, last: UInt64, total: UInt64)? {
         let parts = text.split(separator: " ", maxSplits: 1)
         guard parts.count == 2, parts[0].lowercased() == "bytes" else { return nil }

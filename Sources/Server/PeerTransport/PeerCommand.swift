@@ -1,38 +1,39 @@
 public import Platform
 public import Primitives
 
-/// What the owner asks of a ``PeerTransport``.
+/// A command from the owner to a ``PeerTransport``.
 public enum PeerCommand: Sendable {
-    /// Tells where a peer is: the addresses that `place`, the `host:port` of its URLs, stands for. Until then
-    /// it can't be reached; the transport looks no names up.
+    /// Sets the addresses that `authority`, the `host:port` of a peer's URLs, resolves to. The transport does
+    /// no DNS lookups, so the peer is unreachable until then.
     case locate(peer: NodeID, place: String, addresses: [SocketAddress])
-    /// POST a batch of frames to a peer. It is answered by exactly one
-    /// ``PeerReport/answered(peer:batch:status:body:)`` or ``PeerReport/failed(peer:batch:reason:reached:)``.
+    /// POSTs a batch of frames to a peer. It results in exactly one
+    /// ``PeerReport/responded(peer:batch:status:body:)`` or
+    /// ``PeerReport/failed(peer:batch:reason:reached:)``.
     case send(peer: NodeID, batch: UInt64, url: String, body: [UInt8])
-    /// GET a large resource of a peer from `offset` on, in ranges of ``PeerTransport/Limits/fetchChunk``
-    /// bytes, no more than `limit` bytes in all. It rests after each range.
+    /// GETs at most `limit` bytes of a peer's large resource from `offset`, in ranges of up to
+    /// ``PeerTransport/Limits/fetchChunk`` bytes. The fetch pauses after each range.
     case fetch(id: UInt64, peer: NodeID, url: String, offset: UInt64, limit: UInt64)
-    /// Ask for the next range of a fetch that rests; other ids are ignored.
+    /// Requests the next range of a paused fetch. Other IDs are ignored.
     case continueFetch(id: UInt64)
-    /// End a fetch without a report; unknown ids are ignored.
+    /// Cancels a fetch without a report. Unknown IDs are ignored.
     case cancelFetch(id: UInt64)
-    /// Drop a peer's connections, queue, addresses and state; what was under way is reported as failed.
+    /// Drops a peer's connections, queue, addresses and state. Its pending batches are reported as failed.
     case forget(NodeID)
-    /// Send other header lines with every request from now on.
+    /// Replaces the header lines of all further requests.
     case say(headers: [String])
-    /// End the thread. What is under way is reported as failed.
+    /// Stops the thread. Pending transfers are reported as failed.
     case stop
 }
 
-/// What a ``PeerTransport`` tells its owner, on its own thread.
+/// A result that a ``PeerTransport`` reports to its owner, on the transport's thread.
 public enum PeerReport: Sendable, Equatable {
-    /// The peer answered, with whatever status.
+    /// The peer responded, with any status.
     case answered(peer: NodeID, batch: UInt64, status: Int, body: [UInt8])
-    /// There is no answer. `reached` is false only if the peer certainly never got any of the request, so
-    /// that repeating it cannot do it twice.
+    /// No response arrived. `reached` is false only if the peer certainly received no part of the request, so
+    /// that a retry can't apply it twice.
     case failed(peer: NodeID, batch: UInt64, reason: String, reached: Bool)
-    /// The next bytes of a fetch, which begin at `offset` in the resource.
+    /// The next bytes of a fetch, starting at `offset` in the resource.
     case fetched(id: UInt64, offset: UInt64, bytes: [UInt8], isLast: Bool)
-    /// A fetch ended early. What was reported before is good; a new fetch may go on from there.
+    /// A fetch failed. The bytes reported so far are valid, and a new fetch may resume after them.
     case fetchFailed(id: UInt64, reason: String)
 }

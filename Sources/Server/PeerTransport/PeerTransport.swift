@@ -3,43 +3,43 @@ public import Platform
 public import Primitives
 import Synchronization
 
-/// Carries bytes to the other nodes: one thread that drives libcurl for all peers.
+/// Sends requests to the other nodes, on one thread that drives libcurl for all peers.
 ///
-/// Commands go in through a bounded queue from any thread; reports come out through a closure that is called
-/// on the transport's thread and should do no more than post them.
+/// Any thread may post commands to a bounded queue. Reports are passed to a closure on the transport's
+/// thread, which should only enqueue them.
 public final class PeerTransport: Sendable {
-    /// Bounds of time and memory.
+    /// Timeouts and size limits.
     public struct Limits: Sendable {
-        /// Commands that may wait to be looked at.
+        /// The capacity of the command queue.
         public var commands = 16 * 1024
-        /// Batches to one peer that may be under way at a time, each on a connection of its own.
+        /// The maximum number of batches in flight to one peer. Each uses its own connection.
         public var inFlightPerPeer = 4
-        /// Batches to one peer that may wait for a connection; beyond that the oldest fails.
+        /// The maximum number of batches queued for one peer. Beyond it, the oldest fails.
         public var queuedPerPeer = 64
-        /// Bytes of batches to one peer that may wait for a connection; beyond that the oldest fails.
+        /// The maximum number of bytes queued for one peer. Beyond it, the oldest batch fails.
         public var queuedBytesPerPeer = 32 * 1024 * 1024
-        /// How long connecting may take.
+        /// The timeout for connecting.
         public var connectTimeout = Instant.Span.seconds(1)
-        /// How long a batch may be under way without anything of it moving. After a network fault heals, this
-        /// bounds how long connections that TCP still retries slowly hold up the peer.
+        /// How long a batch may be in flight without progress. After a network fault heals, this bounds how
+        /// long connections in TCP's retransmission backoff block the peer.
         public var sendTimeout = Instant.Span.seconds(2)
-        /// How long a batch may be under way, however well it moves.
+        /// The maximum total time for a batch, even if it makes progress.
         public var sendLimit = Instant.Span.seconds(60)
-        /// The longest answer to a batch, in bytes.
+        /// The maximum size of the response to a batch, in bytes.
         public var answer = 64 * 1024 * 1024
-        /// How long batches to a peer fail at once after connecting to it failed: at first, and doubled each
-        /// time up to ``retryAtMost``.
+        /// The initial backoff after a connection failure, during which batches fail immediately. It doubles
+        /// with each failure, up to ``maxBackoff``.
         public var retryAtLeast = Instant.Span.milliseconds(20)
-        /// The longest time for which batches to a peer fail at once.
+        /// The maximum backoff after a connection failure.
         public var retryAtMost = Instant.Span.milliseconds(100)
-        /// The most bytes in one range of a fetch, and so in one report.
+        /// The maximum size of one range of a fetch, and thus of one report, in bytes.
         public var fetchChunk = 4 * 1024 * 1024
-        /// How long one range of a fetch may take.
+        /// The timeout for one range of a fetch.
         public var fetchTimeout = Instant.Span.seconds(30)
-        /// Fetches that may be under way at a time; further ones fail.
+        /// The maximum number of concurrent fetches. Further ones fail.
         public var fetches = 4
 
-        /// The defaults.
+        /// Creates the default limits.
         public init() {}
     }
 
@@ -49,9 +49,9 @@ public final class PeerTransport: Sendable {
 
     /// Starts the thread.
     ///
-    /// `headers` are header lines of every request, as in `Authorization: Bearer x`; they must be free of
-    /// control characters. `files` are for peers whose URLs begin with
-    /// `https`. `report` is called on the transport's thread.
+    /// `headers` are sent with every request, e.g. `Authorization: Bearer x`, and must not contain control
+    /// characters. `files` are used for peers with `https` URLs. `report` is called on the transport's
+    /// thread.
     public init(
         limits: Limits = Limits(), headers: [String] = [], files: ClientFiles = ClientFiles(),
         threadName: String = "peers",
@@ -65,16 +65,16 @@ public final class PeerTransport: Sendable {
         thread = Mutex(try startThread(named: threadName, owning: loop) { $0.run() })
     }
 
-    /// Hands a command over; false if too many wait, and then nothing will come of it.
+    /// Posts a command. Returns false, and drops the command, if the queue is full.
     public func post(_ command: PeerCommand) -> Bool { commands.post(command) }
 
-    /// Hands a turn's commands over and answers how many, counted from the first, were taken.
+    /// Posts several commands, and returns how many from the start of the batch were accepted.
     public func post(contentsOf batch: some Collection<PeerCommand>) -> Int {
         commands.post(contentsOf: batch)
     }
 
-    /// Ends the thread and waits for it; what was under way is reported as failed first. Later commands are
-    /// ignored.
+    /// Stops the thread and waits for it to exit. Pending transfers are reported as failed first, and later
+    /// commands are ignored.
     public func stop() {
         isStopping.flag.store(true, ordering: .releasing)
         commands.bell.ring()
@@ -84,7 +84,7 @@ public final class PeerTransport: Sendable {
     deinit { stop() }
 }
 
-/// Tells the thread to end even if its mailbox is full.
+/// Signals the thread to stop even if its mailbox is full.
 final class Stop: Sendable {
     let flag = Atomic<Bool>(false)
 }

@@ -1,5 +1,5 @@
-// The transport's thread. Each turn: wait; let libcurl work on ready sockets; take all commands; report what
-// ended; start what now has room; tell the poller about sockets.
+// The transport's event loop. Each iteration waits, lets libcurl handle the ready sockets, runs all commands,
+// reports finished transfers, starts queued ones, and updates the poller.
 
 import Curl
 import Platform
@@ -24,16 +24,16 @@ struct TransportLoop: ~Copyable {
     private var poller: Poller
     private var multi: MultiHandle
     private var peers: [NodeID: Peer] = [:]
-    /// What each of the multi handle's places is busy with.
+    /// The work in each of the multi handle's slots.
     private var work: [Work] = []
-    /// How each of them gets on.
+    /// The stall detector of each slot.
     private var motions: [Motion] = []
-    /// When to see which batches still move.
+    /// When to check for stalled batches.
     private var nextLook = Instant.never
     private var fetches = 0
-    /// Those of them that wait until the owner has room for more.
+    /// The fetches that are paused until the owner requests their next range.
     private var resting: [UInt64: Fetch] = [:]
-    /// By descriptor: whether libcurl's socket is in the poller, as far as we were told.
+    /// Whether each of libcurl's sockets is registered with the poller, indexed by descriptor.
     private var watched: [Bool] = []
     private var now = Instant.zero
 
@@ -81,7 +81,7 @@ struct TransportLoop: ~Copyable {
                 }
             }
             batch.removeAll(keepingCapacity: true)
-            // New transfers are due at once: starting them here saves a turn.
+            // New transfers are due immediately, and starting them here saves an iteration.
             if multi.deadline <= now { multi.timeout(at: now) }
             while let finished = multi.takeFinished() { complete(finished) }
             if nextLook <= now { endStopped() }
@@ -99,12 +99,12 @@ struct TransportLoop: ~Copyable {
         while watched.count <= socket { watched.append(false) }
         defer { watched[socket] = !interest.isEmpty }
         guard !interest.isEmpty else { return poller.remove(number: change.socket) }
-        // A refusal means that libcurl closed the socket meanwhile; its own timeouts end the transfer.
+        // A failure means that libcurl has closed the socket. Its own timeouts then end the transfer.
         try? poller.set(
             number: change.socket, token: UInt64(change.socket), for: interest, isNew: !watched[socket])
     }
 
-    /// False for the command to stop.
+    /// Runs a command. Returns false for the stop command.
     private mutating func obey(_ command: PeerCommand) -> Bool {
         switch command {
         case .locate(let peer, let place, let addresses):
@@ -137,7 +137,7 @@ struct TransportLoop: ~Copyable {
         switch ended {
         case .send(let peer, let batch): complete(finished, peer, batch)
         case .fetch(let fetch): complete(finished, fetch)
-        case .none: preconditionFailure("a transfer ended that nobody began")
+        case .none: preconditionFailure("an unknown transfer finished")
         }
     }
 
@@ -154,7 +154,7 @@ struct TransportLoop: ~Copyable {
         Instant.Span(nanoseconds: limits.sendTimeout.nanoseconds / 8)
     }
 
-    /// Gives batches up of which nothing has moved for long. What is slow but moves goes on.
+    /// Fails the batches that have stalled. Slow batches continue as long as they make progress.
     private mutating func endStopped() {
         nextLook = .never
         for place in work.indices {
@@ -166,7 +166,7 @@ struct TransportLoop: ~Copyable {
         }
     }
 
-    /// Reports everything that will not be answered any more.
+    /// Reports all pending work as failed.
     private mutating func finish() {
         for peer in peers.keys.sorted() { forget(peer) }
         for place in work.indices {
@@ -176,7 +176,7 @@ struct TransportLoop: ~Copyable {
             report(.fetchFailed(id: fetch.id, reason: "the transport was stopped"))
         }
         for id in resting.keys { report(.fetchFailed(id: id, reason: "the transport was stopped")) }
-        // Commands that came too late for a turn.
+        // Fail the commands that arrived after the last iteration.
         var rest: [PeerCommand] = []
         commands.drain(into: &rest)
         for command in rest {
@@ -198,13 +198,13 @@ extension TransportLoop {
         defer { peers[peer] = state }
         guard state.route.isKnown else { return fail(batch, peer, Self.lost) }
         guard state.restsUntil <= now else {
-            return fail(batch, peer, "connecting to the peer failed a moment ago")
+            return fail(batch, peer, "backing off after a failed connection to the peer")
         }
         guard state.inFlight >= limits.inFlightPerPeer else { return begin(batch, peer, &state) }
         state.enqueue(batch)
         while state.queuedCount > limits.queuedPerPeer || state.queuedBytes > limits.queuedBytesPerPeer {
             guard let oldest = state.dequeue() else { break }
-            fail(oldest, peer, "too many batches wait for the peer")
+            fail(oldest, peer, "too many batches are queued for the peer")
         }
     }
 
@@ -218,7 +218,7 @@ extension TransportLoop {
     }
 
     private mutating func complete(_ finished: MultiHandle.Finished, _ peer: NodeID, _ batch: UInt64) {
-        // Taken out and put back, so that the queue is changed in place.
+        // Remove and reinsert the state, so that its queue is mutated without a copy.
         var state = peers.removeValue(forKey: peer) ?? Peer()
         defer { peers[peer] = state }
         state.inFlight -= 1
@@ -248,9 +248,9 @@ extension TransportLoop {
             guard case .send(peer, let batch) = work[place] else { continue }
             work[place] = .none
             let hasSent = multi.cancel(place)
-            report(.failed(peer: peer, batch: batch, reason: "the peer was forgotten", reached: hasSent))
+            report(.failed(peer: peer, batch: batch, reason: "the peer was removed", reached: hasSent))
         }
-        while let waiting = state.dequeue() { fail(waiting, peer, "the peer was forgotten") }
+        while let waiting = state.dequeue() { fail(waiting, peer, "the peer was removed") }
     }
 }
 
@@ -277,13 +277,13 @@ extension TransportLoop {
         case .failure(let error): return end(fetch, error.reason)
         }
         if status == 200 && fetch.offset == 0 && fetch.total == nil {
-            // The server sent everything, and it was no more than a range.
+            // The server ignored the range and sent the whole resource, which fits into one range.
             return endWell(fetch, finished.body)
         }
-        guard status == 206 else { return end(fetch, "the peer answered \(status)") }
+        guard status == 206 else { return end(fetch, "the peer returned status \(status)") }
         guard let range = finished.contentRange.flatMap(Fetch.parse(contentRange:)),
             range.first == fetch.offset, range.last - range.first + 1 == UInt64(finished.body.count)
-        else { return end(fetch, "the peer answered another range than was asked for") }
+        else { return end(fetch, "the peer returned a different range than was requested") }
         guard fetch.total == nil || fetch.total == range.total else {
             return end(fetch, "the resource changed while it was fetched")
         }

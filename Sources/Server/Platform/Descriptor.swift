@@ -1,23 +1,23 @@
 import Glibc
 
-/// An open file descriptor, owned by exactly one place and closed when that place is done.
+/// A uniquely owned file descriptor that is closed when the value is destroyed.
 public struct Descriptor: ~Copyable, Sendable {
-    /// The kernel's number for it; valid only while this value lives.
+    /// The raw descriptor. It is valid only while this value is alive.
     public let number: Int32
 
-    /// Takes over a descriptor that nobody else will close.
+    /// Takes ownership of a descriptor, which no other code may close.
     public init(owning number: Int32) {
-        precondition(number >= 0, "not a descriptor")
+        precondition(number >= 0, "invalid file descriptor")
         self.number = number
     }
 
     deinit {
-        // Never repeated: Linux frees the number even if close is interrupted.
+        // Never retry, because Linux frees the descriptor even if close is interrupted.
         let failed = close(number) != 0
-        precondition(!failed || errno != EBADF, "descriptor \(number) was closed by somebody else")
+        precondition(!failed || errno != EBADF, "descriptor \(number) was already closed")
     }
 
-    /// Gives the descriptor away: whoever takes the number must close it.
+    /// Gives up ownership. The caller must close the returned descriptor.
     public consuming func release() -> Int32 {
         let number = number
         discard self

@@ -11,7 +11,8 @@ public enum FilePermissions {
     /// The mode to create a directory with.
     public static func forDirectory(at path: String) -> UInt32 { isInSharedDirectory(path) ? 0o750 : 0o700 }
 
-    /// Whether users other than the owner and the group have any permission. False if nothing is there.
+    /// Whether users other than the owner and the group have any permission. False if the path does not
+    /// exist.
     public static func isOpenToOthers(_ path: String) -> Bool {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IRWXO != 0
@@ -24,7 +25,8 @@ public enum FilePermissions {
         if stat(path, &status) == 0, let mode = closedMode(status) { chmod(path, mode) }
     }
 
-    /// The same for an open file. Pipes, terminals and devices stay as they are.
+    /// Removes the permissions of other users from an open file. Pipes, terminals and devices are left
+    /// unchanged.
     public static func closeToOthers(descriptor: Int32) {
         var status = stat()
         if fstat(descriptor, &status) == 0, let mode = closedMode(status) { fchmod(descriptor, mode) }

@@ -1,13 +1,13 @@
-// Files as the log and the checkpoints need them: positioned reads and writes, syncs, and changes of a
-// folder that last.
+// The file operations that the log and checkpoints need: positioned reads and writes, syncs, and durable
+// directory changes.
 
 import CPlatform
 import Glibc
 
-/// A path in the file system and what can be done with it. Every call may block.
+/// File system operations on paths. Every call may block.
 public enum Files {
-    /// Begins to write what is cached of an open file, and waits for what was begun before (sync_file_range):
-    /// so that little is left for a sync, without the file system writing down how long the file is.
+    /// Starts writeback of a file's dirty pages and waits for earlier writeback (sync_file_range). This
+    /// leaves little work for the next sync, and does not write the file's metadata.
     public static func push(_ number: CInt) throws(SystemError) {
         try attempt("sync_file_range") { parley_push_file(number) }
     }
@@ -18,9 +18,9 @@ public enum Files {
         case read
         /// An existing file, for reading and writing.
         case update
-        /// A file for reading and writing, made empty if there is none.
+        /// A file for reading and writing, which is created if it does not exist.
         case createOrUpdate
-        /// A new file for reading and writing; fails with `EEXIST` if there is one.
+        /// A new file for reading and writing. Fails with `EEXIST` if it exists.
         case create
 
         fileprivate var flags: Int32 {
@@ -33,12 +33,12 @@ public enum Files {
         }
     }
 
-    /// Opens a file that only this user may read and write if it is new (mode 0600).
+    /// Opens a file. A new file gets mode 0600.
     public static func open(_ path: String, _ mode: Mode) throws(SystemError) -> Descriptor {
         Descriptor(owning: try attempt("open") { Glibc.open(path, mode.flags | O_CLOEXEC, 0o600) })
     }
 
-    /// Makes a folder and those above it (mode 0700) where they are missing.
+    /// Creates a directory and any missing parents with mode 0700.
     public static func makeFolder(_ path: String) throws(SystemError) {
         var partial = path.hasPrefix("/") ? "/" : ""
         for part in path.split(separator: "/") {
@@ -51,7 +51,7 @@ public enum Files {
         }
     }
 
-    /// The names in a folder, sorted, without `.` and `..`.
+    /// Returns the sorted names in a directory, without `.` and `..`.
     public static func list(_ folder: String) throws(SystemError) -> [String] {
         guard let stream = opendir(folder) else { throw SystemError(code: errno, call: "opendir") }
         defer { closedir(stream) }
@@ -68,17 +68,17 @@ public enum Files {
         return names.sorted()
     }
 
-    /// Gives a file another name, replacing what had it; lasting once the folder is synced.
+    /// Renames a file, replacing any existing target. The change is durable once the directory is synced.
     public static func rename(_ old: String, to new: String) throws(SystemError) {
         try attempt("rename") { Glibc.rename(old, new) }
     }
 
-    /// Takes a file away; lasting once the folder is synced.
+    /// Removes a file. The change is durable once the directory is synced.
     public static func remove(_ path: String) throws(SystemError) {
         try attempt("unlink") { unlink(path) }
     }
 
-    /// Makes new, renamed and removed names in a folder last.
+    /// Makes the creations, renames and removals in a directory durable.
     public static func syncFolder(_ path: String) throws(SystemError) {
         let folder = Descriptor(
             owning: try attempt("open") { Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) })
@@ -96,7 +96,7 @@ extension Descriptor {
         return Int64(status.st_size)
     }
 
-    /// Reads until the buffer is full or the file ends, and answers how many bytes it read.
+    /// Reads until the buffer is full or the file ends, and returns the number of bytes read.
     public func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(SystemError) -> Int
     {
         var done = 0
@@ -112,7 +112,7 @@ extension Descriptor {
         return done
     }
 
-    /// Up to `count` bytes of the file; fewer only where it ends.
+    /// Reads `count` bytes, or fewer at the end of the file.
     public func read(at offset: Int64, count: Int) throws(SystemError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         var failure: SystemError?
@@ -150,31 +150,33 @@ extension Descriptor {
         if let failure { throw failure }
     }
 
-    /// Makes the contents last (fdatasync). After a failure the contents are unknown: do not try again.
+    /// Makes the contents durable (fdatasync). Do not retry after a failure, because the contents are then
+    /// unknown.
     public func syncData() throws(SystemError) {
         let number = number
         try attempt("fdatasync") { fdatasync(number) }
     }
 
-    /// Makes the contents and the attributes last (fsync). After a failure do not try again.
+    /// Makes the contents and metadata durable (fsync). Do not retry after a failure.
     public func sync() throws(SystemError) {
         let number = number
         try attempt("fsync") { fsync(number) }
     }
 
-    /// Cuts or extends the file to a size in bytes.
+    /// Truncates or extends the file to a size in bytes.
     public func resize(to size: Int64) throws(SystemError) {
         let number = number
         try attempt("ftruncate") { ftruncate(number, off_t(size)) }
     }
 
-    /// Reserves room in the file system (fallocate).
+    /// Preallocates disk space (fallocate).
     public func allocate(from offset: Int64, count: Int64) throws(SystemError) {
         let number = number
         try attempt("fallocate") { parley_allocate(number, offset, count) }
     }
 
-    /// Takes the file's exclusive lock until it is closed; false if another process has it.
+    /// Takes an exclusive lock that is held until the file is closed. Returns false if another process holds
+    /// it.
     public func lock() throws(SystemError) -> Bool {
         let number = number
         do throws(SystemError) {

@@ -3,20 +3,20 @@ import Glibc
 public import Primitives
 import Synchronization
 
-/// An `eventfd`: any thread rings it, one thread waits for it, in its poller or alone.
+/// An `eventfd`. Any thread may signal it, and one thread waits for it, with or without a poller.
 public struct Bell: ~Copyable, Sendable {
-    /// For ``Poller/add(_:token:for:)``; readable while the bell rings.
+    /// The descriptor for ``Poller/add(_:token:for:)``. It is readable while the event is signalled.
     public let descriptor: Descriptor
 
-    /// Makes a silent bell.
+    /// Creates an unsignalled event.
     public init() throws(SystemError) {
         let flags = Int32(EFD_NONBLOCK | EFD_CLOEXEC)
         descriptor = Descriptor(owning: try attempt("eventfd") { eventfd(0, flags) })
     }
 
-    /// Makes the descriptor readable until somebody silences it.
+    /// Makes the descriptor readable until ``reset()`` is called.
     public func ring() {
-        // Only a counter of 2^64 - 2 could refuse, and then the bell rings anyway.
+        // The write fails only if the counter is at 2^64 - 2, and then the event is already signalled.
         _ = eventfd_write(descriptor.number, 1)
     }
 
@@ -26,7 +26,8 @@ public struct Bell: ~Copyable, Sendable {
         _ = eventfd_read(descriptor.number, &rung)
     }
 
-    /// Waits, without a poller, until the bell rings or the deadline has come. A signal may end it early.
+    /// Waits without a poller until the event is signalled or the deadline passes. A POSIX signal may end the
+    /// wait early.
     public func wait(until deadline: Instant) {
         var answer: Int32
         repeat {
@@ -36,25 +37,25 @@ public struct Bell: ~Copyable, Sendable {
     }
 }
 
-/// A bounded queue from any number of threads to one, which is woken through its event loop.
+/// A bounded multi-producer, single-consumer queue that wakes the consumer's event loop.
 ///
-/// The bell rings only when an element comes into an empty queue, so a busy receiver costs its senders no
-/// system calls. The queue holds what it has until it is drained; what is in it at the end is dropped.
+/// The event is signalled only when the queue becomes non-empty, so producers make no system calls while the
+/// consumer is busy. Elements stay queued until they are drained, and are dropped with the mailbox.
 public final class Mailbox<Element: Sendable>: Sendable {
-    /// Rings while there may be something to drain.
+    /// Signalled while there may be elements to drain.
     public let bell: Bell
-    /// How many elements wait at most.
+    /// The maximum number of queued elements.
     public let capacity: Int
     private let elements = Mutex<[Element]>([])
 
-    /// Makes an empty mailbox with room for `capacity` elements.
+    /// Creates an empty mailbox that holds up to `capacity` elements.
     public init(capacity: Int) throws(SystemError) {
-        precondition(capacity > 0, "a mailbox must hold something")
+        precondition(capacity > 0, "a mailbox's capacity must be positive")
         self.capacity = capacity
         bell = try Bell()
     }
 
-    /// Puts an element in, or says no: a full mailbox is the sender's to handle.
+    /// Enqueues an element. Returns false if the mailbox is full, which the sender must handle.
     public func post(_ element: Element) -> Bool {
         let (accepted, wasEmpty) = elements.withLock { elements in
             guard elements.count < capacity else { return (false, false) }
@@ -65,8 +66,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
         return accepted
     }
 
-    /// Puts in as many of a turn's elements as there is room for, under one lock and with one ring, and
-    /// answers how many of them, counted from the first, went in.
+    /// Enqueues as many elements as fit, with one lock acquisition and one wake-up. Returns how many from the
+    /// start of the batch were accepted.
     public func post(contentsOf batch: some Collection<Element>) -> Int {
         let (accepted, wasEmpty) = elements.withLock { elements in
             let accepted = min(batch.count, capacity - elements.count)
@@ -78,18 +79,18 @@ public final class Mailbox<Element: Sendable>: Sendable {
         return accepted
     }
 
-    /// Takes everything out at once, so that one wake-up pays for many elements.
+    /// Removes all elements at once, so that one wake-up covers many of them.
     ///
-    /// The batch must come in empty: its storage becomes the queue's. Call it when the bell rings; each call
-    /// costs one system call.
+    /// `batch` must be empty, because its storage is swapped with the queue's. Call this when the event is
+    /// signalled; each call makes one system call.
     public func drain(into batch: inout [Element]) {
         precondition(batch.isEmpty, "the batch's storage becomes the queue's, so it must be empty")
-        // Before the swap: after it, this could silence the ring of an element that stays behind.
+        // Reset before the swap. Resetting afterwards could lose the wake-up for a newly posted element.
         bell.silence()
         elements.withLock { swap(&$0, &batch) }
     }
 
-    /// For a thread without a poller: waits until there is something or the deadline has come, then drains.
+    /// Waits without a poller until there are elements or the deadline passes, then drains them.
     public func wait(until deadline: Instant, into batch: inout [Element]) {
         drain(into: &batch)
         while batch.isEmpty {

@@ -1,4 +1,4 @@
-// How much memory the process may have, and how much it has.
+// The process's memory limit and usage.
 
 import CPlatform
 import Glibc
@@ -6,7 +6,8 @@ import Primitives
 
 /// The memory of this process.
 public enum Memory {
-    /// What the container has (control groups of either version), or else the machine, in bytes.
+    /// Returns the memory limit in bytes: the container's (cgroup v1 or v2), or else the machine's physical
+    /// memory.
     public static func available() -> Int {
         let machine = sysconf(Int32(_SC_PHYS_PAGES)) * sysconf(Int32(_SC_PAGESIZE))
         if isPlanted(.ignoresContainer) { return machine }
@@ -14,10 +15,10 @@ public enum Memory {
         return min(machine, limit(inGroups: groups, read: contents(of:)) ?? machine)
     }
 
-    /// The least limit of the memory control groups that `/proc/self/cgroup` names, and of those above them.
+    /// Returns the lowest limit of the memory cgroups in `/proc/self/cgroup` and their ancestors.
     ///
-    /// A container mostly sees its own group as the topmost one, under a path that does not exist there: so
-    /// the topmost one is looked at in any case.
+    /// A container usually sees its own cgroup as the root, and the listed path does not exist there, so the
+    /// root is always checked.
     static func limit(inGroups groups: String, read: (String) -> String?) -> Int? {
         var least: Int?
         for line in groups.split(separator: "\n") {
@@ -47,23 +48,23 @@ public enum Memory {
         return least
     }
 
-    /// Parses the limit in a cgroup file. Without a limit there is "max", or a number beyond all memory.
+    /// Parses the limit in a cgroup file. An unlimited cgroup has "max", or a number larger than any memory.
     private static func parse(_ text: String) -> Int? {
         let lines = text.split(separator: "\n")
         let inherited = lines.first { $0.hasPrefix("hierarchical_memory_limit ") }?.split(separator: " ").last
         return (inherited ?? lines.first).flatMap { Int($0) }.flatMap { $0 > 0 ? $0 : nil }
     }
 
-    /// The bytes that the process has now, without what the kernel can take back, as of files.
+    /// Returns the process's resident bytes, excluding file-backed pages that the kernel can reclaim.
     public static func used() -> Int {
         let pages = pages()
         return (pages.resident - pages.ofFiles) * sysconf(Int32(_SC_PAGESIZE))
     }
 
-    /// The bytes that the process has now, with what the kernel can take back.
+    /// Returns the process's resident bytes, including reclaimable pages.
     public static func resident() -> Int { pages().resident * sysconf(Int32(_SC_PAGESIZE)) }
 
-    /// Stays open, since it is read ten times a second.
+    /// Kept open, because it is read ten times a second.
     private static let pageCounts = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
 
     private static func pages() -> (resident: Int, ofFiles: Int) {
@@ -71,7 +72,7 @@ public enum Memory {
             let count = pread(pageCounts, text.baseAddress, text.count - 1, 0)
             guard count > 0 else { return (0, 0) }
             text[count] = 0
-            // In all, resident, of those such as files have.
+            // The fields are the total, resident and file-backed page counts.
             var rest = text.baseAddress
             _ = strtol(rest!, &rest, 10)
             let resident = strtol(rest!, &rest, 10)
@@ -79,14 +80,14 @@ public enum Memory {
         }
     }
 
-    /// Gives what was freed back to the kernel. Takes milliseconds for each 100 MB, in which other threads
-    /// may have to wait for memory.
+    /// Returns freed memory to the kernel. It takes milliseconds per 100 MB, and may block other threads'
+    /// allocations meanwhile.
     public static func trim() {
         if isPlanted(.keepsFreedMemory) { return }
         parley_trim_memory()
     }
 
-    /// The beginning of a small file of the kernel's; nil if there is none.
+    /// Returns the start of a small kernel file, or nil if it can't be read.
     private static func contents(of path: String) -> String? {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }
@@ -98,11 +99,11 @@ public enum Memory {
     }
 }
 
-/// The file system that a folder is on.
+/// The free and total space of a file system.
 public struct FileSystemRoom: Sendable, Equatable {
-    /// What this process may still write, in bytes.
+    /// The bytes available to this process.
     public var free: Int
-    /// All that fits, in bytes.
+    /// The total size, in bytes.
     public var total: Int
 
     package init(free: Int, total: Int) {
@@ -110,7 +111,7 @@ public struct FileSystemRoom: Sendable, Equatable {
         self.total = total
     }
 
-    /// Asks the kernel (`statvfs`); nil if it does not say.
+    /// Queries the file system that contains a directory (`statvfs`). Returns nil on failure.
     public init?(of folder: String) {
         var (available, total) = (Int64(0), Int64(0))
         guard parley_disk_room(folder, &available, &total) == 0 else { return nil }

@@ -1,24 +1,24 @@
-// Level-triggered epoll. Edge-triggered saved nothing when measured (one more read per request, answered
-// EAGAIN), and a level cannot be missed.
+// Level-triggered epoll. Edge triggering was no faster when measured (it costs one more read per request,
+// which returns EAGAIN), and level triggering can't miss an event.
 
 import CPlatform
 import Glibc
 public import Primitives
 
-/// Waits for many descriptors at once.
+/// Waits for events on many descriptors.
 ///
-/// Tokens are the caller's: what ``Ready`` reports is the token that the descriptor was added with. Closing a
-/// descriptor takes it out by itself.
+/// The caller chooses the tokens, and ``Ready`` reports the token that a descriptor was added with. Closing a
+/// descriptor removes it automatically.
 public struct Poller: ~Copyable, Sendable {
-    /// What to wait for on a descriptor. Errors and hang-ups are reported even for an empty set.
+    /// The events to wait for. Errors and hang-ups are reported even for an empty set.
     public struct Interest: OptionSet, Sendable, Hashable {
-        /// The bits, of our own choosing.
+        /// The option bits, which are independent of epoll's.
         public let rawValue: UInt8
-        /// Makes the set with these bits.
+        /// Creates a set from its bits.
         public init(rawValue: UInt8) { self.rawValue = rawValue }
-        /// Something to read, a connection to accept, or the other side's end of data.
+        /// There is data to read, a connection to accept, or an end of stream.
         public static let read = Interest(rawValue: 1)
-        /// Room to write.
+        /// The descriptor is writable.
         public static let write = Interest(rawValue: 2)
 
         fileprivate var events: UInt32 {
@@ -26,7 +26,7 @@ public struct Poller: ~Copyable, Sendable {
         }
     }
 
-    /// What happened on one descriptor.
+    /// A readiness event for one descriptor.
     public struct Ready: Sendable, Hashable {
         /// The token that the descriptor was added with.
         public let token: UInt64
@@ -37,7 +37,7 @@ public struct Poller: ~Copyable, Sendable {
             events = event.events
         }
 
-        /// Makes a report by hand, for tests and for owners that replay one.
+        /// Creates a synthetic event, for tests and for owners that replay one.
         public init(
             token: UInt64, isReadable: Bool = false, isWritable: Bool = false, hasFailed: Bool = false
         ) {
@@ -58,40 +58,40 @@ public struct Poller: ~Copyable, Sendable {
     private let epoll: Descriptor
     private var events: [epoll_event]
 
-    /// Makes an empty set that reports at most `batch` descriptors a turn.
+    /// Creates an empty poller that reports at most `batch` descriptors per wait.
     public init(batch: Int = 512) throws(SystemError) {
         epoll = Descriptor(owning: try attempt("epoll_create1") { epoll_create1(Int32(EPOLL_CLOEXEC)) })
         events = [epoll_event](repeating: epoll_event(), count: batch)
     }
 
-    /// Starts to watch a descriptor, which must outlive its place in the set or be closed.
+    /// Starts watching a descriptor until it is removed or closed.
     public func add(_ descriptor: borrowing Descriptor, token: UInt64, for interest: Interest)
         throws(SystemError)
     {
         try add(number: descriptor.number, token: token, for: interest)
     }
 
-    /// Starts to watch a descriptor that is not ours, such as a library's socket.
+    /// Starts watching a descriptor that is owned elsewhere, such as a library's socket.
     public func add(number: Int32, token: UInt64, for interest: Interest) throws(SystemError) {
         try control(EPOLL_CTL_ADD, number, token, interest)
     }
 
-    /// Changes what a descriptor is watched for.
+    /// Changes the events that a descriptor is watched for.
     public func change(_ descriptor: borrowing Descriptor, token: UInt64, to interest: Interest)
         throws(SystemError)
     {
         try control(EPOLL_CTL_MOD, descriptor.number, token, interest)
     }
 
-    /// Watches a descriptor that is not ours, whether or not it is in the set already; `isNew` says which is
-    /// likelier. Fails if its owner has closed it.
+    /// Adds or updates a descriptor that is owned elsewhere. `isNew` is a hint for which operation to try
+    /// first. Fails if the owner has closed it.
     public func set(
         number: Int32, token: UInt64, for interest: Interest, isNew: Bool = false
     ) throws(SystemError) {
         var event = epoll_event()
         event.events = interest.events
         event.data.u64 = token
-        // Not through `attempt`: what a library does with its descriptors is no bug of ours.
+        // Bypass `systemCall`, which traps on EBADF, because a library may have closed its descriptor.
         let first = isNew ? EPOLL_CTL_ADD : EPOLL_CTL_MOD
         if epoll_ctl(epoll.number, first, number, &event) == 0 { return }
         var code = errno
@@ -106,16 +106,16 @@ public struct Poller: ~Copyable, Sendable {
         remove(number: descriptor.number)
     }
 
-    /// Stops watching a descriptor that is not ours and that may be closed already.
+    /// Stops watching a descriptor that is owned elsewhere and may already be closed.
     public func remove(number: Int32) {
         var event = epoll_event()
         _ = epoll_ctl(epoll.number, EPOLL_CTL_DEL, number, &event)
     }
 
-    /// Waits until something is ready or the deadline has come, and replaces the contents of `ready`.
+    /// Waits until a descriptor is ready or the deadline passes, and replaces the contents of `ready`.
     ///
-    /// A deadline that has passed makes it look without waiting; ``Instant/never`` waits for ever. An
-    /// interruption by a signal ends the wait early, with nothing ready.
+    /// A past deadline polls without blocking, and ``Instant/never`` waits indefinitely. A signal ends the
+    /// wait early with no events.
     public mutating func wait(until deadline: Instant, into ready: inout [Ready]) {
         ready.removeAll(keepingCapacity: true)
         let epoll = epoll.number

@@ -1,13 +1,13 @@
 import Glibc
 import Primitives
 
-/// What the kernel lets this process have.
+/// The process's resource limits.
 public enum ProcessLimits {
-    /// Lets the process open so many descriptors, or as many as it may; takes none away that it may have
-    /// already. Answers how many that are.
+    /// Raises the open file limit to `wanted`, or as far as the hard limit allows, and returns the resulting
+    /// limit. Never lowers it.
     ///
-    /// Login shells and containers often begin with 1,024, and leave it to the process to ask for more
-    /// (getrlimit(2): the soft limit may be raised up to the hard one).
+    /// Login shells and containers often start with a soft limit of 1,024, and expect the process to raise it
+    /// (getrlimit(2)).
     public static func allowDescriptors(_ wanted: Int) -> Int {
         if isPlanted(.keepsFewDescriptors) { return wanted }
         let kind = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)

@@ -1,18 +1,18 @@
 import CPlatform
 import Glibc
 
-/// What this process has taken of the machine.
+/// The resource usage of this process.
 public struct ProcessUse: Sendable {
-    /// Time on processors, in seconds.
+    /// The CPU time, in seconds.
     public var processorSeconds: Double
-    /// Open descriptors.
+    /// The number of open file descriptors.
     public var descriptors: Int
-    /// How many it may have open.
+    /// The limit on open file descriptors.
     public var descriptorLimit: Int
-    /// Memory, with what the kernel can take back, in bytes.
+    /// The resident memory in bytes, including reclaimable pages.
     public var residentBytes: Int
 
-    /// As it is now.
+    /// Returns the current usage.
     public static func now() -> ProcessUse {
         var usage = rusage()
         getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
@@ -28,7 +28,7 @@ public struct ProcessUse: Sendable {
         defer { closedir(folder) }
         var count = 0
         while readdir(folder) != nil { count += 1 }
-        // Its own two names, and the descriptor by which it is read.
+        // Exclude `.`, `..` and the descriptor that reads the directory.
         return max(0, count - 3)
     }
 }

@@ -5,11 +5,11 @@ public struct RedirectedOutput: Sendable {
     /// Standard error as it was when this property was first read.
     public static let standardError = RedirectedOutput(STDERR_FILENO)
 
-    /// Where the file was when this value was made.
+    /// The file's path when this value was created.
     public let path: String
     private let descriptor: Int32
 
-    /// Returns nil for a terminal, a pipe, a socket or a file that has no name any more.
+    /// Returns nil for a terminal, a pipe, a socket or an unlinked file.
     public init?(_ descriptor: Int32) {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
         let length = readlink("/proc/self/fd/\(descriptor)", &buffer, buffer.count)

@@ -1,21 +1,20 @@
 import CPlatform
 import Glibc
 
-/// Turns the signals that ask a process to end, or tell of the end of one, into something a poller can wait
-/// for.
+/// Delivers termination, reload and child signals through a descriptor that a poller can wait on (signalfd).
 public struct SignalSource: ~Copyable, Sendable {
-    /// A request from outside.
+    /// A supported signal.
     public enum Signal: Sendable, Hashable, CaseIterable {
         /// SIGTERM, from a supervisor.
         case terminate
         /// SIGINT, from a terminal.
         case interrupt
-        /// SIGHUP, from a terminal that goes away, or as a request to a node to reload its files.
+        /// SIGHUP, from a closed terminal or as a request to reload the node's files.
         case hangUp
-        /// SIGCHLD: a process that this one started has ended.
+        /// SIGCHLD: a child process has exited.
         case childEnded
 
-        /// The system's number of the signal.
+        /// The signal number.
         public var number: Int32 {
             switch self {
             case .terminate: SIGTERM
@@ -26,13 +25,14 @@ public struct SignalSource: ~Copyable, Sendable {
         }
     }
 
-    /// For ``Poller/add(_:token:for:)``; readable while a signal is pending.
+    /// The descriptor for ``Poller/add(_:token:for:)``. It is readable while a signal is pending.
     public let descriptor: Descriptor
 
     /// Blocks the signals in the calling thread and collects them here instead.
     ///
-    /// Call it on the main thread before any thread is started by other means than
-    /// ``startThread(named:owning:_:)``: a thread that does not block a signal would die of it.
+    /// Call this on the main thread before starting any thread by other means than
+    /// ``startThread(named:owning:_:)``. A signal delivered to a thread that does not block it would
+    /// terminate the process.
     public init(_ signals: [Signal] = [.terminate, .interrupt]) throws(SystemError) {
         let numbers = signals.map(\.number)
         descriptor = Descriptor(
@@ -58,7 +58,7 @@ public struct SignalSource: ~Copyable, Sendable {
     /// Makes writes to a closed connection fail with `EPIPE` instead of ending the process.
     public static func ignoreBrokenPipes() { parley_ignore_broken_pipes() }
 
-    /// Lets the kernel forget children when they end. The first process of a container is given those of
-    /// others, such as health checks that took too long, and would have to take leave of each.
+    /// Makes the kernel reap child processes automatically. PID 1 in a container inherits orphans, such as
+    /// timed-out health checks, and would otherwise have to wait for each.
     public static func ignoreChildren() { parley_ignore_children() }
 }

@@ -1,13 +1,13 @@
 import Glibc
 
-/// Where a TCP socket listens or connects: an IPv4 or IPv6 address and a port.
+/// An IPv4 or IPv6 address and a port.
 public struct SocketAddress: Sendable, CustomStringConvertible {
     let storage: sockaddr_storage
     let length: socklen_t
 
     var family: Int32 { Int32(storage.ss_family) }
 
-    /// The port in host byte order; 0 where the kernel shall choose.
+    /// The port in host byte order. 0 lets the kernel choose.
     public var port: UInt16 {
         withUnsafeBytes(of: storage) { bytes in
             // Both families keep the port at offset 2, in network byte order.
@@ -52,7 +52,7 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         self.init(storage: storage, length: length)
     }
 
-    /// The address at the other end of a connection; nil if that is gone.
+    /// The remote address of a connection, or nil if it is disconnected.
     public init?(connectedTo socket: borrowing Descriptor) {
         var storage = sockaddr_storage()
         var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
@@ -64,7 +64,7 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         self.init(storage: storage, length: length)
     }
 
-    /// Splits `host:port`, `[host]:port`, `:port` and `*:port`; an empty host stands for every address.
+    /// Splits `host:port`, `[host]:port`, `:port` and `*:port`. An empty host means all interfaces.
     public static func split(_ text: String) -> (host: String, port: UInt16)? {
         guard let colon = text.lastIndex(of: ":") else { return nil }
         let digits = text[text.index(after: colon)...]
@@ -79,8 +79,8 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         return (host == "*" ? "" : String(host), port)
     }
 
-    /// Looks `host:port` up, IPv4 before IPv6; every address of the machine (`:port`) is IPv6's, which serves
-    /// IPv4 too, then IPv4's. Blocks on the resolver if the host is a name.
+    /// Resolves `host:port`, with IPv4 addresses first. For `:port`, the IPv6 wildcard comes first, because
+    /// it also serves IPv4. Blocks on the resolver if the host is a name.
     public static func resolve(_ text: String) throws(ListenError) -> [SocketAddress] {
         guard let (host, port) = split(text) else { throw .malformed(text) }
         var hints = addrinfo()
@@ -109,23 +109,24 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
     }
 }
 
-/// Why a socket could not be made to listen or connect.
+/// The reason why a socket could not listen or connect.
 public enum ListenError: Error, Sendable, CustomStringConvertible {
-    /// Not `host:port`.
+    /// The address is not of the form `host:port`.
     case malformed(String)
-    /// The name does not lead to an address.
+    /// The host name could not be resolved.
     case unknownHost(String, reason: String)
-    /// Another socket listens there.
+    /// Another socket is listening on the address.
     case addressInUse(String)
-    /// The system refused for another reason.
+    /// A system call failed for another reason.
     case refused(String, SystemError)
 
-    /// One line for the operator.
+    /// A one-line message for the operator.
     public var description: String {
         switch self {
         case .malformed(let text): "\"\(text)\" is not an address of the form host:port"
-        case .unknownHost(let host, let reason): "cannot find the address of \"\(host)\": \(reason)"
-        case .addressInUse(let address): "cannot listen on \(address): another process listens there"
+        case .unknownHost(let host, let reason): "cannot resolve \"\(host)\": \(reason)"
+        case .addressInUse(let address):
+            "cannot listen on \(address): the address is in use by another process"
         case .refused(let address, let error): "cannot listen on \(address): \(error)"
         }
     }

@@ -1,32 +1,32 @@
-// One door for system calls: a call that a signal interrupted is repeated, a failure becomes a value, and a
-// failure that only a bug in this program can cause stops the process where it happened.
+// The common wrapper for system calls. It retries after EINTR, turns failures into errors, and traps on
+// failures that can only be bugs in this program.
 
 import Glibc
 
-/// Why a system call failed.
+/// A failed system call.
 public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The `errno` value.
     public let code: Int32
-    /// The call that failed, by its name in the manual.
+    /// The name of the system call.
     public let call: String
 
-    /// Describes a failure of `call` with this `errno` value.
+    /// Creates an error for `call` with this `errno` value.
     public init(code: Int32, call: String) {
         self.code = code
         self.call = call
     }
 
-    /// The operating system's words for the code, as in `Address already in use`.
+    /// The system's message for the code, e.g. `Address already in use`.
     public var reason: String { String(cString: strerror(code)) }
 
-    /// One line: the call, the reason, the number.
+    /// The call, the message and the code, on one line.
     public var description: String { "\(call): \(reason) (errno \(code))" }
 }
 
-/// Makes a system call: again while a signal interrupts it, throwing what `errno` says if it answers -1.
+/// Makes a system call, retries it after EINTR, and throws `errno` if it returns -1.
 ///
-/// `EBADF` and `EFAULT` mean that this program lost track of a descriptor or a buffer. Going on could write
-/// to somebody else's file, so they stop the process.
+/// Traps on `EBADF` and `EFAULT`, which mean that this program has lost track of a descriptor or buffer.
+/// Continuing could write to the wrong file.
 @discardableResult
 public func attempt<Answer: SignedInteger>(
     _ call: StaticString, _ body: () -> Answer

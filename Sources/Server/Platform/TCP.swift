@@ -1,21 +1,21 @@
-// Stream sockets: listening, accepting, and reads and writes that never block and never throw. What a hot
-// path does a hundred thousand times a second answers a plain value.
+// TCP sockets: listening, accepting, and non-blocking reads and writes. Reads and writes are on the hot path,
+// so they return a plain value instead of throwing.
 
 import CPlatform
 import Glibc
 public import Primitives
 
-/// A listening TCP socket, non-blocking.
+/// A non-blocking listening TCP socket.
 public struct TCPListener: ~Copyable, Sendable {
-    /// For ``Poller/add(_:token:for:)``; readable while connections wait.
+    /// The descriptor for ``Poller/add(_:token:for:)``. It is readable while connections are pending.
     public let descriptor: Descriptor
-    /// Where it listens; the port is the real one even if the kernel chose it.
+    /// The listening address, with the actual port if the kernel chose it.
     public let address: SocketAddress
 
-    /// Listens on `host:port`; port 0 lets the kernel choose.
+    /// Listens on `host:port`. Port 0 lets the kernel choose.
     ///
-    /// `:port` is every IPv4 and IPv6 address of the machine. The kernel queues up to `backlog` connections
-    /// (no more than `net.core.somaxconn`).
+    /// `:port` listens on all IPv4 and IPv6 interfaces. The kernel queues up to `backlog` connections, capped
+    /// by `net.core.somaxconn`.
     public init(on text: String, backlog: Int32 = 4096) throws(ListenError) {
         var failure: ListenError = .unknownHost(text, reason: "no address")
         var listening: Descriptor?
@@ -25,7 +25,7 @@ public struct TCPListener: ~Copyable, Sendable {
                 break
             } catch {
                 failure = error.code == EADDRINUSE ? .addressInUse(text) : .refused(text, error)
-                // Only a family that this machine lacks is worth another try.
+                // Try the next address only if this one's family or address is unavailable on this machine.
                 guard error.code == EAFNOSUPPORT || error.code == EADDRNOTAVAIL else { break }
             }
         }
@@ -49,59 +49,59 @@ public struct TCPListener: ~Copyable, Sendable {
         return socket
     }
 
-    /// Lets nobody else begin to connect, so that the listener can be closed without resetting anybody: who
-    /// had begun already is still to be accepted. The others' kernels ask again after a second, and are
-    /// refused if the listener is closed by then.
+    /// Drops new SYN packets, so that the listener can be closed without resetting any client. Handshakes in
+    /// progress complete and must still be accepted. Other clients retransmit after a second, and are refused
+    /// if the listener is closed by then.
     public func dropNewcomers() {
-        // Where filters are forbidden, those few are reset who connect just before the end.
+        // If socket filters are not permitted, the few clients that connect just before the close are reset.
         _ = parley_drop_newcomers(descriptor.number)
     }
 
-    /// What became of an attempt to accept.
+    /// The result of an accept.
     public enum Accepted: ~Copyable, Sendable {
-        /// A connection: non-blocking, without Nagle's delay.
+        /// A non-blocking connection with Nagle's algorithm disabled.
         case connection(Descriptor)
-        /// Nobody waits.
+        /// No connection is pending.
         case nobody
-        /// The connection died before it was accepted; the next one may be fine.
+        /// The connection was aborted before it was accepted. The next one may succeed.
         case lost
-        /// The process or the machine is out of descriptors or memory; the connection still waits.
+        /// The process or the system is out of descriptors or memory. The connection is still pending.
         case exhausted(SystemError)
     }
 
-    /// Takes the next waiting connection.
+    /// Accepts the next pending connection.
     public func accept() -> Accepted {
         do throws(SystemError) {
             let listener = descriptor.number
             let socket = Descriptor(owning: try attempt("accept4") { parley_accept(listener) })
-            // Fails only if the client has gone again, which the first read will tell.
+            // This fails only if the client has already disconnected, which the first read will report.
             try? setOption(socket.number, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
             return .connection(socket)
         } catch {
             switch error.code {
             case EAGAIN: return .nobody
             case EMFILE, ENFILE, ENOBUFS, ENOMEM: return .exhausted(error)
-            // accept(2): pending network errors of the new socket; treat them like EAGAIN by trying again.
+            // accept(2) reports pending network errors of the new socket. Treat them like EAGAIN and retry.
             default: return .lost
             }
         }
     }
 }
 
-/// What became of a read or write that must not block.
+/// The result of a non-blocking read or write.
 public enum Transfer: Sendable, Equatable {
-    /// So many bytes were moved, at least one.
+    /// This many bytes were transferred, at least one.
     case moved(Int)
-    /// Nothing can be moved now; the poller will tell when.
+    /// The call would block. The poller reports when to retry.
     case blocked
-    /// Only from reads: the other side will send no more.
+    /// The peer has closed its side. Only reads return this.
     case ended
-    /// The connection is broken; the `errno` value.
+    /// The connection failed with this `errno` value.
     case broken(Int32)
 }
 
 extension Descriptor {
-    /// Connects to `host:port` over TCP and waits until it is done; the socket then does not block.
+    /// Connects to `host:port` over TCP, blocking until connected. The returned socket is non-blocking.
     public static func connected(to text: String) throws(ListenError) -> Descriptor {
         guard let address = try SocketAddress.resolve(text).first else {
             throw .unknownHost(text, reason: "no address")
@@ -119,65 +119,65 @@ extension Descriptor {
         }
     }
 
-    /// Reads what a socket has, up to the buffer's size, without blocking. The buffer must not be empty.
+    /// Reads the available bytes without blocking. The buffer must not be empty.
     public func receive(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
         Self.receive(into: buffer, from: number)
     }
 
-    /// The same for the number of a socket that somebody else owns.
+    /// Like ``receive(into:)``, for a raw descriptor that is owned elsewhere.
     public static func receive(into buffer: UnsafeMutableRawBufferPointer, from number: Int32) -> Transfer {
         let count = recv(number, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
         if count > 0 { return .moved(count) }
         return count == 0 ? .ended : Self.failure(errno)
     }
 
-    /// Writes what a socket takes, without blocking and without SIGPIPE. The buffer must not be empty.
+    /// Writes as many bytes as the socket accepts, without blocking or raising SIGPIPE. The buffer must not
+    /// be empty.
     public func send(_ buffer: UnsafeRawBufferPointer) -> Transfer { Self.send(buffer, to: number) }
 
-    /// The same for the number of a socket whose owner is being changed meanwhile and cannot be borrowed.
+    /// Like ``send(_:)``, for a raw descriptor whose owner is being mutated and can't be borrowed.
     public static func send(_ buffer: UnsafeRawBufferPointer, to number: Int32) -> Transfer {
         let flags = Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
         let count = Glibc.send(number, buffer.baseAddress, buffer.count, flags)
         return count >= 0 ? .moved(count) : failure(errno)
     }
 
-    /// The next byte to be read, which stays there; nil if there is none yet, or none any more.
+    /// Peeks at the next byte. Nil if none has arrived or the stream has ended.
     public var nextByte: UInt8? {
         var byte: UInt8 = 0
         return recv(number, &byte, 1, Int32(MSG_DONTWAIT) | Int32(MSG_PEEK)) == 1 ? byte : nil
     }
 
-    /// Ends both directions, for everybody who has the socket under another number, too.
+    /// Shuts down both directions, which also affects duplicates of the descriptor.
     public func shutDown() { _ = shutdown(number, Int32(SHUT_RDWR)) }
 
-    /// Tells the other side that no more will be sent; what it sends can still be read.
+    /// Shuts down the sending side. The socket can still be read.
     public func finishSending() { _ = shutdown(number, Int32(SHUT_WR)) }
 
-    /// Makes closing the socket send a reset instead of a regular end, dropping what is under way.
+    /// Makes closing the socket send a TCP reset and discard unsent data.
     public func resetOnClose() {
         var linger = linger(l_onoff: 1, l_linger: 0)
         _ = setsockopt(number, SOL_SOCKET, SO_LINGER, &linger, socklen_t(MemoryLayout.size(ofValue: linger)))
     }
 
-    /// Limits the kernel's buffers for the socket, in bytes; nil leaves one as it is.
+    /// Sets the socket's kernel buffer sizes, in bytes. Nil leaves a size unchanged.
     public func limitBuffers(send: Int32? = nil, receive: Int32? = nil) throws(SystemError) {
         if let send { try setOption(number, SOL_SOCKET, SO_SNDBUF, send) }
         if let receive { try setOption(number, SOL_SOCKET, SO_RCVBUF, receive) }
     }
 
-    /// Limits what the kernel takes of a stream before it has sent it, in bytes; what is on its way to the
-    /// other side is not limited by it (tcp(7), TCP_NOTSENT_LOWAT). Without effect on a broken connection.
+    /// Limits the unsent bytes that the kernel buffers, excluding data in flight (tcp(7), TCP_NOTSENT_LOWAT).
+    /// It has no effect on a broken connection.
     public func limitUnsent(to bytes: Int32) {
         try? setOption(number, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, bytes)
     }
 
-    /// Lets the kernel find out whether the other side of a connection is still there, and break the
-    /// connection when it has not been heard of for so long.
+    /// Enables TCP keepalive, and makes the kernel break the connection if the peer is silent for `timeout`.
     ///
-    /// While nothing is under way it is asked every ``probeInterval``; what it owes an acknowledgement for is
-    /// no longer repeated for a quarter of an hour (tcp(7), TCP_USER_TIMEOUT, which SO_KEEPALIVE heeds too).
-    /// Nil: it is not looked for, and what is sent may wait for as long as the kernel has it.
-    /// Without effect on a broken connection.
+    /// An idle connection is probed after ``probeInterval``. The timeout also applies to unacknowledged data,
+    /// which would otherwise be retransmitted for about 15 minutes (tcp(7), TCP_USER_TIMEOUT, which
+    /// SO_KEEPALIVE also honours). Nil disables keepalive and restores the kernel's default timeout. It has
+    /// no effect on a broken connection.
     public func expectLife(within patience: Instant.Span?) {
         let milliseconds = Int32(clamping: patience?.milliseconds ?? 0)
         try? setOption(number, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, milliseconds)
@@ -189,11 +189,11 @@ extension Descriptor {
         try? setOption(number, SOL_SOCKET, SO_KEEPALIVE, patience == nil ? 0 : 1)
     }
 
-    /// How long a connection of which life is expected may be silent before the other side is asked.
+    /// How long a connection with keepalive may be idle before it is probed.
     public static var probeInterval: Instant.Span { .seconds(5) }
 
-    /// How long ago the other side of a connection was last heard: its machine, that is, which acknowledges
-    /// what the program has not read yet. Zero if the kernel does not say.
+    /// The time since the last data or acknowledgement from the peer's host, whether or not its process is
+    /// reading. Zero if the kernel does not report it.
     public var silence: Instant.Span {
         var info = tcp_info()
         var size = socklen_t(MemoryLayout<tcp_info>.size)
@@ -203,7 +203,7 @@ extension Descriptor {
 
     private static func failure(_ code: Int32) -> Transfer {
         switch code {
-        // A signal in the middle is as good as nothing to do: the level is still there at the next turn.
+        // Treat EINTR like EAGAIN. Polling is level-triggered, so the next iteration retries.
         case EAGAIN, EINTR: return .blocked
         case EBADF, EFAULT: preconditionFailure("errno \(code) is a bug in this program")
         default: return .broken(code)

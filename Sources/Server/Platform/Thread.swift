@@ -1,10 +1,10 @@
-// Threads that own their state. A loop is a noncopyable value that is consumed into its thread: afterwards
-// nobody else can name it, so it needs no lock and no isolation, and the compiler proves it.
+// Threads that own their state. A loop is a noncopyable value that is moved into its thread. The compiler
+// proves that no other code can reach it, so it needs no lock or isolation.
 
 import CPlatform
 import Glibc
 
-/// A thread that was started here. Dropping the value without ``join()`` lets the thread run on by itself.
+/// A handle to a started thread. Dropping it without ``join()`` detaches the thread.
 public struct OwnedThread: ~Copyable, Sendable {
     private let thread: UInt
 
@@ -12,7 +12,7 @@ public struct OwnedThread: ~Copyable, Sendable {
 
     deinit { _ = parley_detach_thread(thread) }
 
-    /// Waits until the thread has ended.
+    /// Waits for the thread to exit.
     public consuming func join() {
         let failure = parley_join_thread(thread)
         precondition(failure == 0, "pthread_join: errno \(failure)")
@@ -22,13 +22,13 @@ public struct OwnedThread: ~Copyable, Sendable {
 
 /// Starts a thread that owns `state` and runs `body` on it.
 ///
-/// The first 15 bytes of the name are visible in `top -H` and `/proc`. Every signal is blocked in the thread,
-/// so that only a ``SignalSource`` gets them.
+/// The first 15 bytes of the name are visible in `top -H` and `/proc`. The thread blocks all signals, so that
+/// only a ``SignalSource`` receives them.
 public func startThread<State: ~Copyable>(
     named name: String, owning state: consuming sending State,
     _ body: @escaping @Sendable (consuming State) -> Void
 ) throws(SystemError) -> OwnedThread {
-    // pthread takes a C function and a pointer, so the state and the closure travel in heap cells.
+    // pthread takes a C function and a pointer, so the state and the closure are passed on the heap.
     let cell = UnsafeMutablePointer<State>.allocate(capacity: 1)
     cell.initialize(to: state)
     let entry = UnsafeMutablePointer<() -> Void>.allocate(capacity: 1)
@@ -56,16 +56,16 @@ public func startThread<State: ~Copyable>(
     return OwnedThread(thread)
 }
 
-/// The thread that runs the caller.
+/// The calling thread.
 public enum CurrentThread {
-    /// Its name, as given to ``startThread(named:owning:_:)``.
+    /// The thread's name, as passed to ``startThread(named:owning:_:)``.
     public static var name: String {
         var buffer = [CChar](repeating: 0, count: 16)
         parley_thread_name(&buffer, buffer.count)
         return String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
-    /// Gives way to the process's other threads: a nice value of 1 to 19, for this thread alone.
+    /// Lowers the priority of this thread only, to a nice value from 1 to 19.
     public static func lowerPriority(to nice: Int32 = 10) throws(SystemError) {
         try attempt("setpriority") { parley_set_nice(nice) }
     }

@@ -1,16 +1,16 @@
-// Datagram sockets: bound, never blocking. A datagram may be lost on any part of its way; nobody is told.
+// Non-blocking UDP sockets. A datagram may be lost anywhere on its path without notice.
 
 import Glibc
 
 /// A UDP socket (RFC 768), bound and non-blocking.
 public struct UDPSocket: ~Copyable, Sendable {
-    /// For ``Poller/add(_:token:for:)``; readable while datagrams wait.
+    /// The descriptor for ``Poller/add(_:token:for:)``. It is readable while datagrams are pending.
     public let descriptor: Descriptor
-    /// Where it is bound; the port is the real one even if the kernel chose it.
+    /// The bound address, with the actual port if the kernel chose it.
     public let address: SocketAddress
 
-    /// Binds to `host:port`; port 0 lets the kernel choose, and `:port` is every IPv4 and IPv6 address of the
-    /// machine. The kernel is asked to hold up to `buffer` bytes in each direction, and may give less.
+    /// Binds to `host:port`. Port 0 lets the kernel choose, and `:port` binds to all IPv4 and IPv6
+    /// interfaces. Requests kernel buffers of `buffer` bytes in each direction, but may get smaller ones.
     public init(on text: String, buffer: Int32 = 1 << 20) throws(ListenError) {
         var failure: ListenError = .unknownHost(text, reason: "no address")
         var bound: Descriptor?
@@ -20,7 +20,7 @@ public struct UDPSocket: ~Copyable, Sendable {
                 break
             } catch {
                 failure = error.code == EADDRINUSE ? .addressInUse(text) : .refused(text, error)
-                // Only a family that this machine lacks is worth another try.
+                // Try the next address only if this one's family or address is unavailable on this machine.
                 guard error.code == EAFNOSUPPORT || error.code == EADDRNOTAVAIL else { break }
             }
         }
@@ -44,11 +44,11 @@ public struct UDPSocket: ~Copyable, Sendable {
         return socket
     }
 
-    /// Hands a datagram to the kernel. False if it did not take it: then it is as good as lost, whatever the
-    /// reason.
+    /// Sends a datagram. Returns false if the kernel did not accept it for any reason, which counts as a
+    /// loss.
     public func send(_ datagram: [UInt8], to receiver: SocketAddress) -> Bool {
         let receiver = address.family == AF_INET6 ? receiver.mappedToIPv6 : receiver
-        // An earlier datagram that nobody received is told with the next call; that is not this one's fault.
+        // Retry once, because the kernel may report an earlier datagram's error on this call.
         for _ in 0..<2 {
             let sent = receiver.withUnsafeSockaddr { address, length in
                 sendto(descriptor.number, datagram, datagram.count, Int32(MSG_DONTWAIT), address, length)
@@ -59,8 +59,8 @@ public struct UDPSocket: ~Copyable, Sendable {
         return false
     }
 
-    /// Takes the next datagram into the buffer, and answers its length; more than the buffer's, if it did not
-    /// fit. Nil if none waits.
+    /// Reads the next datagram and returns its length, which exceeds the buffer's if it was truncated.
+    /// Returns nil if none is pending.
     public func receive(into buffer: inout [UInt8]) -> Int? {
         for _ in 0..<4 {
             let number = descriptor.number
@@ -75,7 +75,7 @@ public struct UDPSocket: ~Copyable, Sendable {
 }
 
 extension SocketAddress {
-    /// The form in which a socket of the other family reaches an IPv4 address (RFC 4291, section 2.5.5.2).
+    /// The IPv4-mapped address that an IPv6 socket uses to reach an IPv4 address (RFC 4291, section 2.5.5.2).
     var mappedToIPv6: SocketAddress {
         guard family == AF_INET else { return self }
         var mapped = sockaddr_in6()

@@ -1,11 +1,11 @@
-// Many datagrams with one call: a call for each would cost more than all else that is done about it.
+// Batched UDP I/O. One system call per datagram would cost more than all the other processing.
 
 import CPlatform
 import Glibc
 
-/// Datagrams that are to leave together, in their order. Their memory is used again.
+/// A reusable batch of datagrams to send in order.
 public struct OutgoingDatagrams: Sendable {
-    /// As many leave with one call.
+    /// The maximum number of datagrams per system call.
     private static let most = 64
 
     private var bytes: [UInt8] = []
@@ -13,13 +13,13 @@ public struct OutgoingDatagrams: Sendable {
     private var receivers: [sockaddr_storage] = []
     private var receiverLengths: [socklen_t] = []
 
-    /// Nothing is to leave.
+    /// Creates an empty batch.
     public init() {}
 
-    /// How many are to leave.
+    /// The number of datagrams in the batch.
     public var count: Int { lengths.count }
 
-    /// Adds a datagram for that receiver.
+    /// Adds a datagram to the batch.
     public mutating func append(_ datagram: [UInt8], to receiver: SocketAddress) {
         bytes.append(contentsOf: datagram)
         lengths.append(UInt32(datagram.count))
@@ -34,7 +34,7 @@ public struct OutgoingDatagrams: Sendable {
         receiverLengths.removeAll(keepingCapacity: true)
     }
 
-    /// Hands them to the kernel; how many it took.
+    /// Sends the datagrams, and returns how many the kernel accepted.
     fileprivate func send(on socket: Int32) -> Int {
         var (first, offset, taken, refusals) = (0, 0, 0, 0)
         while first < count {
@@ -55,10 +55,9 @@ public struct OutgoingDatagrams: Sendable {
                 }
             }
             if sent <= 0 {
-                // No room for this one is no room for the next.
+                // If the socket buffer is full, the remaining datagrams would fail too.
                 if errno == EAGAIN || errno == ENOBUFS || sent == 0 { break }
-                // An earlier datagram that nobody received is told with the next call; that is not this one's
-                // fault.
+                // Retry once, because the kernel may report an earlier datagram's error on this call.
                 refusals += 1
                 if refusals == 1, errno == ECONNREFUSED || errno == EINTR { continue }
             }
@@ -72,29 +71,29 @@ public struct OutgoingDatagrams: Sendable {
     }
 }
 
-/// Datagrams that came together. Their memory is used again.
+/// A reusable batch of received datagrams.
 public struct IncomingDatagrams: Sendable {
     private static let most = 64
 
     private let room: Int
     private var bytes: [UInt8]
     private var lengths = [UInt32](repeating: 0, count: most)
-    /// How many came.
+    /// The number of datagrams in the batch.
     public private(set) var count = 0
 
-    /// Room for datagrams of so many bytes.
+    /// Creates a batch for datagrams of up to the given size.
     public init(room: Int) {
         self.room = room
         bytes = [UInt8](repeating: 0, count: room * Self.most)
     }
 
-    /// Whether as many came as there is room for: then more may wait.
+    /// Whether the batch is full, in which case more datagrams may be pending.
     public var isFull: Bool { count == Self.most }
 
-    /// The bytes of one, cut off if it is longer than there is room. Whoever keeps them makes the next batch
-    /// copy all that came.
+    /// The bytes of a datagram, truncated to the maximum size. Keeping the slice forces the next receive to
+    /// copy the whole buffer.
     public subscript(place: Int) -> ArraySlice<UInt8> {
-        precondition(place < count, "\(count) datagrams came")
+        precondition(place < count, "the batch has only \(count) datagrams")
         let start = place * room
         return bytes[start..<start + min(room, Int(lengths[place]))]
     }
@@ -118,22 +117,21 @@ public struct IncomingDatagrams: Sendable {
 }
 
 extension UDPSocket {
-    /// Hands datagrams to the kernel, and empties the batch. How many it took; the others are as good as
-    /// lost.
+    /// Sends and empties a batch. Returns how many datagrams the kernel accepted; the rest count as lost.
     public func send(_ batch: inout OutgoingDatagrams) -> Int {
         if address.family == AF_INET6 { batch.mapToIPv6() }
         defer { batch.removeAll() }
         return batch.send(on: descriptor.number)
     }
 
-    /// Takes what waits, as far as there is room; none if nothing waits.
+    /// Fills the batch with pending datagrams, if there are any.
     public func receive(into batch: inout IncomingDatagrams) {
         batch.receive(on: descriptor.number)
     }
 }
 
 extension OutgoingDatagrams {
-    /// The receivers as a socket for IPv6 reaches them.
+    /// Converts IPv4 destinations to IPv4-mapped IPv6 addresses.
     fileprivate mutating func mapToIPv6() {
         for place in receivers.indices where receivers[place].ss_family == sa_family_t(AF_INET) {
             let address = SocketAddress(storage: receivers[place], length: receiverLengths[place])

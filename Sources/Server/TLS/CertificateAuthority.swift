@@ -5,18 +5,18 @@ public import Primitives
 public struct KeyPair: Sendable, Equatable {
     /// The certificate.
     public let certificate: [UInt8]
-    /// The private key. Who has it is taken for whom the certificate names.
+    /// The private key. Anyone who has it can authenticate as the certificate's subject.
     public let key: [UInt8]
 
-    /// Holds what was read from files.
+    /// Creates a key pair from the contents of PEM files.
     public init(certificate: [UInt8], key: [UInt8]) { (self.certificate, self.key) = (certificate, key) }
 }
 
-/// Makes certificates, for those who have no authority that does.
+/// A minimal certificate authority, for deployments that have none.
 public struct CertificateAuthority {
-    /// Whom a certificate is for.
+    /// The subject of a certificate.
     public enum Holder: Sendable, Equatable {
-        /// A node, which is reached by these names and addresses.
+        /// A node that is reached at these host names and addresses.
         case node(name: String, hosts: [String])
         /// A user.
         case client(name: String)
@@ -27,7 +27,7 @@ public struct CertificateAuthority {
     private let certificate: Certificate
     private let key: PrivateKey
 
-    /// Makes an authority that nobody knows yet.
+    /// Creates a new self-signed authority.
     public init(named name: String, days: Int) throws(TLSError) {
         let key = try PrivateKey()
         let certificate = try Certificate(for: key, [("CN", name)], days: days)
@@ -39,7 +39,7 @@ public struct CertificateAuthority {
         (self.certificate, self.key) = (certificate, key)
     }
 
-    /// Takes up an authority that was made before.
+    /// Loads an existing authority.
     public init(_ own: KeyPair) throws(TLSError) {
         certificate = try PEM(own.certificate, source: "the authority's certificate").certificates()[0]
         key = try PEM(own.key, source: "the authority's key").privateKey()
@@ -52,7 +52,7 @@ public struct CertificateAuthority {
     /// When the authority's own certificate expires.
     public var expiry: WallTime { certificate.notAfter }
 
-    /// Makes a certificate with a new key. It expires no later than the authority.
+    /// Issues a certificate with a new key. It expires no later than the authority.
     public func makeKeyPair(for holder: Holder, days: Int) throws(TLSError) -> KeyPair {
         let key = try PrivateKey()
         let names: [(String, String)] =
@@ -74,13 +74,13 @@ public struct CertificateAuthority {
         if made.notAfter > expiry,
             X509_set1_notAfter(made.pointer, X509_get0_notAfter(certificate.pointer)) != 1
         {
-            throw TLSError("cannot make a certificate")
+            throw TLSError("cannot create a certificate")
         }
         try made.sign(by: certificate, self.key)
         return KeyPair(certificate: try made.pem(), key: try key.pem())
     }
 
-    /// Whether a text can be a host's name or address in a certificate.
+    /// Returns whether a string is valid as a host name or IP address in a certificate.
     public static func isHost(_ text: String) -> Bool {
         if isAddress(text) { return true }
         return (1...253).contains(text.utf8.count)
@@ -104,7 +104,7 @@ public struct CertificateAuthority {
 
 extension PrivateKey {
     fileprivate convenience init() throws(TLSError) {
-        guard let pointer = parley_new_private_key() else { throw TLSError("cannot make a key") }
+        guard let pointer = parley_new_private_key() else { throw TLSError("cannot generate a key") }
         self.init(owning: pointer)
     }
 
@@ -114,11 +114,11 @@ extension PrivateKey {
 }
 
 extension Certificate {
-    /// Begins a certificate of version 3 for a key, with a number that no other has.
+    /// Creates an unsigned version 3 certificate for a key, with a random serial number.
     fileprivate convenience init(for key: PrivateKey, _ names: [(kind: String, value: String)], days: Int)
         throws(TLSError)
     {
-        guard let pointer = X509_new() else { throw TLSError("cannot make a certificate") }
+        guard let pointer = X509_new() else { throw TLSError("cannot create a certificate") }
         self.init(owning: pointer)
         let number = UInt64.random(in: 1...UInt64(Int64.max))
         let subject = X509_get_subject_name(pointer)
@@ -127,26 +127,26 @@ extension Certificate {
             guard
                 X509_NAME_add_entry_by_txt(
                     subject, name.kind, MBSTRING_UTF8, value, Int32(value.count), -1, 0) == 1
-            else { throw TLSError("\"\(name.value)\" can't be a name in a certificate") }
+            else { throw TLSError("\"\(name.value)\" is not a valid name for a certificate") }
         }
-        // Clocks differ a little.
+        // Backdate the certificate by an hour to allow for clock skew.
         let isMade =
             X509_set_version(pointer, 2) == 1
             && ASN1_INTEGER_set_uint64(X509_get_serialNumber(pointer), number) == 1
             && X509_gmtime_adj(X509_getm_notBefore(pointer), -3_600) != nil
             && X509_time_adj_ex(X509_getm_notAfter(pointer), Int32(clamping: days), 0, nil) != nil
             && X509_set_pubkey(pointer, key.pointer) == 1
-        guard isMade else { throw TLSError("cannot make a certificate") }
+        guard isMade else { throw TLSError("cannot create a certificate") }
     }
 
     fileprivate func add(_ kind: Int32, _ value: String, issuer: Certificate) throws(TLSError) {
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, issuer.pointer, pointer, nil, nil, 0)
         guard let part = X509V3_EXT_conf_nid(nil, &context, kind, value) else {
-            throw TLSError("\"\(value)\" can't stand in a certificate")
+            throw TLSError("\"\(value)\" is not a valid value for a certificate extension")
         }
         defer { X509_EXTENSION_free(part) }
-        guard X509_add_ext(pointer, part, -1) == 1 else { throw TLSError("cannot make a certificate") }
+        guard X509_add_ext(pointer, part, -1) == 1 else { throw TLSError("cannot create a certificate") }
     }
 
     fileprivate func sign(by issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
@@ -160,7 +160,7 @@ extension Certificate {
     fileprivate func pem() throws(TLSError) -> [UInt8] { try written { PEM_write_bio_X509($0, pointer) } }
 }
 
-/// What OpenSSL writes into a file.
+/// Returns the bytes that `write` writes to a memory BIO.
 private func written(_ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
     guard let file = BIO_new(BIO_s_mem()), write(file) == 1 else {
         throw TLSError("cannot write a certificate")

@@ -11,10 +11,10 @@ public struct CertificateProblem: Sendable, Equatable {
 
     /// The kind.
     public let kind: Kind
-    /// One line that names the file.
+    /// A one-line message that names the file.
     public let description: String
 
-    /// Whether it matters for a node without peers, too.
+    /// Whether the problem also affects a node without peers.
     var affectsClients: Bool { [.outOfDate, .notForServers, .revoked].contains(kind) }
 
     /// Checks the node's own certificate as a peer with the same authorities would.
@@ -31,7 +31,7 @@ public struct CertificateProblem: Sendable, Equatable {
                 error.isOutOfDate ? .outOfDate : error.code == X509_V_ERR_CERT_REVOKED ? .revoked : .untrusted
             add(kind, "fails verification against \(authorities): \(error)")
         }
-        // Only the leaf: a chain file may hold expired cross-certificates that no client needs.
+        // Check only the leaf, because a chain file may hold expired cross-certificates that no client needs.
         let (now, leaf) = (Clock.wallTime(), identity.leaf)
         if problems.first?.kind != .outOfDate, leaf.notAfter <= now || leaf.notBefore > now {
             let state = leaf.notBefore > now ? "is not yet valid" : "has expired"
@@ -60,16 +60,16 @@ public struct CertificateProblem: Sendable, Equatable {
 
 /// The expiry of a current CRL, or the earliest among the certificates of one kind in one file.
 public struct Expiry: Sendable, Equatable {
-    /// What can expire.
+    /// The kinds of objects that expire.
     public enum Kind: String, Sendable {
         case certificate, intermediate, authority, crl
     }
 
-    /// The option that names the file, without dashes in front.
+    /// The command-line option that names the file, without the leading dashes.
     public let option: String
-    /// The file.
+    /// The file's path.
     public let path: String
-    /// What expires.
+    /// The kind of object that expires.
     public let kind: Kind
     /// The certificate's subject, or the CRL's issuer.
     public let subject: String
@@ -78,7 +78,7 @@ public struct Expiry: Sendable, Equatable {
     /// When to start warning: 14 days earlier; for a CRL a quarter of its lifetime, and at most 3 days.
     public let warningTime: WallTime
 
-    /// Returns the earliest first within each file and kind.
+    /// Returns all expiries, with the earliest first within each file and kind.
     static func all(of identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) -> [Expiry] {
         let day: Int64 = 86_400_000
         var expiries: [Expiry] = []

@@ -1,6 +1,7 @@
 import Primitives
 
-/// Limits the log lines about TLS failures: each line once a minute, and 20 a minute in all.
+/// Rate-limits log lines about TLS failures to one per minute for each distinct line, and 20 per minute in
+/// total.
 struct FailureLog {
     private static let window = Instant.Span.seconds(60)
     private static let maxLines = 20

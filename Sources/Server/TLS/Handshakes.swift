@@ -3,30 +3,30 @@ public import Platform
 import Primitives
 import Synchronization
 
-/// Does the handshakes of new connections on a thread of its own, which gives way to the others: one takes up
-/// to a millisecond of work, and nobody else should wait for it.
+/// Performs the TLS handshakes of new connections on a low-priority thread. A handshake takes up to a
+/// millisecond of CPU time, which must not delay other work.
 public final class Handshakes: Sendable {
-    /// A handshake that has ended.
+    /// A finished handshake.
     public struct Ended: Sendable {
-        /// What the owner calls the connection.
+        /// The owner's identifier for the connection.
         public let connection: UInt64
-        /// Who the client is, if it has shown a certificate.
+        /// The client's identity, if it presented a certificate.
         public let certificate: ClientCertificate?
         fileprivate let parcel: Parcel?
 
-        /// The connection's encryption, for the first who asks; nil if the handshake failed.
+        /// Takes the TLS session. Returns nil if the handshake failed or the session was already taken.
         public func takeSession() -> TLSSession? { parcel?.take() }
     }
 
-    /// How many may wait for the thread; who comes then is turned away.
+    /// The maximum number of handshakes queued for the thread. Further connections are rejected.
     static let most = 512
-    /// How many may wait for their clients. With one more the oldest is given up: who begins and falls silent
-    /// must not keep out others.
+    /// The maximum number of handshakes waiting for their clients. Beyond it the oldest is aborted, so that
+    /// stalled clients can't lock out others.
     static let mostUnderWay = 1_024
-    /// How many descriptors all of them may have, besides those of their connections.
+    /// The maximum number of descriptors that handshakes use in addition to those of their connections.
     public static let descriptors = 2 * most + mostUnderWay
 
-    /// Where the ends are told.
+    /// The mailbox that receives the finished handshakes.
     public let ended: Mailbox<Ended>
 
     private let inbox: Mailbox<Begun>
@@ -39,18 +39,18 @@ public final class Handshakes: Sendable {
         throws(SystemError)
     {
         inbox = try Mailbox(capacity: Self.most)
-        // Whatever can be under way fits, even if the owner takes long to look.
+        // Large enough for all handshakes in progress, even if the owner is slow to drain it.
         ended = try Mailbox(capacity: 8 * Self.most)
         isStopping = Flag()
         let loop = try HandshakeLoop(secrets, inbox, ended, isStopping, hasWithdrawals, FailureLog(log))
         thread = Mutex(try startThread(named: "handshakes", owning: loop) { $0.run() })
     }
 
-    /// Begins a handshake on a socket that the owner keeps, and leaves alone until ``ended`` has told how it
-    /// ended. To give it up, shut the socket down. False: too many wait.
+    /// Starts a handshake. The owner keeps the socket, but must not use it until the result arrives in
+    /// ``finished``. Shutting the socket down aborts the handshake. Returns false if the queue is full.
     public func begin(on socket: borrowing Descriptor, connection: UInt64) -> Bool {
         let number = socket.number
-        // A second descriptor, so that the first can be closed at any time.
+        // Duplicate the descriptor, so that the owner can close its own at any time.
         let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0 else { return false }
         guard inbox.post(Begun(connection: connection, socket: number, copy: copy)) else {
@@ -60,13 +60,13 @@ public final class Handshakes: Sendable {
         return true
     }
 
-    /// Whether certificates of open connections have become invalid since the last call. The bell of
-    /// ``ended`` rings for that, too.
+    /// Returns whether certificates of open connections have become invalid since the last call. That also
+    /// signals the ``finished`` mailbox.
     public func takeWithdrawals() -> Bool {
         hasWithdrawals.value.exchange(false, ordering: .acquiringAndReleasing)
     }
 
-    /// Ends the thread and waits for it.
+    /// Stops the thread and waits for it to exit.
     public func stop() {
         isStopping.value.store(true, ordering: .releasing)
         inbox.bell.ring()
@@ -76,13 +76,13 @@ public final class Handshakes: Sendable {
     deinit { stop() }
 }
 
-/// A connection on its way to the thread.
+/// A connection that is queued for the handshake thread.
 private struct Begun: Sendable {
     let connection: UInt64
     let socket, copy: Int32
 }
 
-/// Carries an encryption from thread to thread.
+/// Transfers a TLS session between threads.
 private final class Parcel: Sendable {
     private let content: Mutex<TLSSession?>
 
@@ -113,10 +113,10 @@ private final class UnderWay {
 
 private struct HandshakeLoop: ~Copyable {
     private static let bellToken = UInt64.max
-    /// How many are begun before those under way have their turn again.
+    /// The number of handshakes started before those in progress are served again.
     private static let atATime = 8
 
-    /// More steps than so many in a second are a flood.
+    /// More handshake steps per second than this count as a flood.
     private static let usualSteps = 200
 
     let secrets: ServerSecrets
@@ -200,8 +200,8 @@ private struct HandshakeLoop: ~Copyable {
         }
     }
 
-    /// In a flood, whoever waits for this core goes first: a lower priority alone lets this thread finish its
-    /// slice of some milliseconds.
+    /// Yields the CPU during a flood. With a low priority alone, this thread would still finish its time
+    /// slice of several milliseconds.
     private mutating func giveWay() {
         let now = Clock.now()
         if now >= second.end { second = (now + .seconds(1), 0) }
@@ -250,7 +250,8 @@ private struct HandshakeLoop: ~Copyable {
 
     private mutating func end(_ token: UInt64, _ certificate: ClientCertificate?, _ parcel: Parcel? = nil) {
         guard let handshake = underWay.removeValue(forKey: token) else { return }
-        // Before it is closed: the owner's descriptor keeps the socket open, and with it its place here.
+        // Remove it before closing. The owner's descriptor keeps the socket open, and with it the epoll
+        // registration.
         poller.remove(handshake.socket)
         tell(handshake.begun, certificate, parcel)
     }

@@ -4,12 +4,12 @@ import Synchronization
 
 /// A client's verified chain, shared by all its open connections.
 final class AcceptedChain: Sendable {
-    /// Set when the chain is no longer valid, or no longer stands for the same node or user.
+    /// Set when the chain is no longer valid, or no longer identifies the same node or user.
     let isWithdrawn = Atomic<Bool>(false)
 }
 
 /// The client certificates of open connections. Each is verified again when it expires or the authorities
-/// change. The empty chain stands for all clients that were not asked for a certificate.
+/// change. The empty chain represents all clients that were not asked for a certificate.
 struct OpenCertificates {
     private struct Key: Hashable {
         let certificates: [Certificate]
@@ -42,7 +42,7 @@ struct OpenCertificates {
         return chain
     }
 
-    /// Marks the chains that are no longer accepted, and returns for each whose it is and why.
+    /// Marks the chains that are no longer accepted, and returns the subject and reason for each.
     mutating func check(against policy: TrustPolicy, at now: Instant) -> [String] {
         let time = Clock.wallTime()
         let due = entries.filter { $1.chain == nil || $1.policy !== policy || $1.expiry <= time }

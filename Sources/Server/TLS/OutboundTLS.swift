@@ -3,8 +3,8 @@ import Platform
 import Primitives
 import Synchronization
 
-/// The client side of TLS for connections that libcurl makes: presents a certificate, and verifies servers
-/// by the same rules as clients. libcurl still checks the host name.
+/// The client side of TLS for libcurl's connections. It presents a certificate, and verifies servers by the
+/// same rules as clients. libcurl still checks the host name.
 public final class OutboundTLS: Sendable {
     private enum Source {
         case node(ServerSecrets)
@@ -40,7 +40,7 @@ public final class OutboundTLS: Sendable {
         }
     }
 
-    /// What a connection's server was last verified by, and until when that holds.
+    /// The trust store that last verified a connection's server, and when that result expires.
     private final class Verified {
         weak var store: TrustStore?
         var expiry = WallTime(milliseconds: 0)
@@ -52,19 +52,19 @@ public final class OutboundTLS: Sendable {
         if let data { Unmanaged<AnyObject>.fromOpaque(data).release() }
     }
 
-    /// Whether it has authorities. If not, libcurl verifies servers by the system's.
+    /// Whether authorities are configured. If not, libcurl verifies servers against the system's.
     public let hasAuthorities: Bool
     /// Whether it presents a certificate. If not, that is left to libcurl, which can ask for a passphrase.
     public let hasIdentity: Bool
     private let source: Mutex<Source>
 
-    /// Uses what a node has validated.
+    /// Uses a node's validated certificate and authorities.
     public init(_ secrets: ServerSecrets) {
         (hasAuthorities, hasIdentity) = (secrets.context.policy.nodes != nil, true)
         source = Mutex(.node(secrets))
     }
 
-    /// Uses files. Of `revocations`, only the CRLs count.
+    /// Uses the given files. Only the CRLs in `revocations` are used.
     public init(authorities: String?, revocations: String? = nil, certificate: String?, key: String?) {
         var files = Files(
             certificate: certificate.map { PEMFile("certificate", $0) },
@@ -95,8 +95,8 @@ public final class OutboundTLS: Sendable {
         return nil
     }
 
-    /// Returns why the server of an open connection (an `SSL`) is no longer accepted, or nil. Verifies only
-    /// after an expiry or a change of the authorities.
+    /// Returns why the server of an open connection (an `SSL`) is no longer accepted, or nil. It verifies the
+    /// chain again only after an expiry or a change of the authorities.
     public func recheck(_ connection: UnsafeMutableRawPointer) -> String? {
         let connection = OpaquePointer(connection)
         let (verified, store) = (Self.verified(connection), current(isConnecting: false).store)

@@ -5,7 +5,7 @@ struct PEMFile {
     private static let maxBytes = 64 << 20
 
     let path: String
-    /// As in "the key n1.key".
+    /// Names the file in errors, as in "the key n1.key".
     let description: String
     private var version: Version?
     private var content: PEM?
@@ -17,7 +17,7 @@ struct PEMFile {
 
     /// Returns the current content. A pipe is read only once.
     mutating func read(force: Bool = false) throws(TLSError) -> PEM {
-        // Taken first, so that a change during the read is noticed next time.
+        // Read the version first, so that a change during the read is noticed next time.
         let current = Version(path)
         if let content, current == version, !force || current == .stream { return content }
         guard version != .stream || current != .stream else {
@@ -54,7 +54,7 @@ struct PEMFile {
         init?(_ path: String) {
             var status = stat()
             guard stat(path, &status) == 0 else { return nil }
-            // The change time, because `cp -p` preserves the modification time.
+            // Use the change time, because `cp -p` preserves the modification time.
             self =
                 status.st_mode & S_IFMT != S_IFREG
                 ? .stream

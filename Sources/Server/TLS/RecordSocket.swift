@@ -1,22 +1,22 @@
 import COpenSSL
 import Platform
 
-/// What OpenSSL reads records from and writes them to: a socket, which can be read ahead of it.
+/// The socket behind OpenSSL's BIO, with a read-ahead buffer.
 struct RecordSocket {
     var socket: Int32 = -1
-    /// How often it was read from, until OpenSSL keeps its buffers for it.
+    /// The number of reads, counted until OpenSSL keeps its buffers for the connection.
     var reads = 0
     var keepsBuffers = false
     /// Set during the handshake.
     var verification: TLSSession.Verification?
     /// Set after the handshake, unless the client was asked for a certificate and sent none.
     var accepted: AcceptedChain?
-    /// What was taken from the kernel before OpenSSL asked for it.
+    /// The bytes that were read from the socket before OpenSSL requested them.
     private var fetched: [UInt8] = []
 
     var hasFetched: Bool { !fetched.isEmpty }
 
-    /// Takes what has come. If that is the end, the next read finds it again.
+    /// Reads ahead from the socket. An end of stream is reported by the next read.
     mutating func fetch(through buffer: UnsafeMutableRawBufferPointer) {
         guard case .moved(let count) = Descriptor.receive(into: buffer, from: socket) else { return }
         fetched.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
@@ -32,7 +32,7 @@ struct RecordSocket {
 }
 
 extension RecordSocket {
-    /// A socket as OpenSSL takes it. It has to outlive that.
+    /// Creates a BIO for the socket, which must outlive it.
     static func makeBIO(_ records: UnsafeMutablePointer<RecordSocket>) -> OpaquePointer? {
         guard let method, let bio = BIO_new(method) else { return nil }
         BIO_set_data(bio, records)
@@ -40,7 +40,7 @@ extension RecordSocket {
         return bio
     }
 
-    // Nobody changes it once it is made, and it is never freed.
+    // It is never modified after creation, and never freed.
     nonisolated(unsafe) private static let method: OpaquePointer? = {
         guard let method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "records") else {
             return nil
@@ -63,7 +63,7 @@ extension RecordSocket {
         BIO_get_data(bio).assumingMemoryBound(to: RecordSocket.self)
     }
 
-    /// What came of a read or a write, as BIO_read(3) and BIO_should_retry(3) tell it.
+    /// Converts an I/O result to the conventions of BIO_read(3) and BIO_should_retry(3).
     private static func tell(_ transfer: Transfer, to bio: OpaquePointer?, _ direction: Int32) -> Int32 {
         BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_WRITE | BIO_FLAGS_SHOULD_RETRY)
         switch transfer {

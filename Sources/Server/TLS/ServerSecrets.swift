@@ -5,21 +5,23 @@ import Synchronization
 
 /// A node's TLS settings.
 public struct TLSFiles: Sendable, Equatable {
-    /// Its certificate, and those between that and the authority's, in PEM.
+    /// The PEM file with the node's certificate and any intermediates.
     public var certificate: String
-    /// The certificate's private key, in PEM.
+    /// The PEM file with the certificate's private key.
     public var key: String
-    /// The authorities that issue users' certificates, and their CRLs, in PEM; nil: users need none.
+    /// The PEM file with the authorities that issue user certificates, and their CRLs. If nil, users need no
+    /// certificate.
     public var clientAuthorities: String?
-    /// The authorities that issue nodes' certificates, and their CRLs, in PEM; nil: ``clientAuthorities``,
-    /// or those of the system.
+    /// The PEM file with the authorities that issue node certificates, and their CRLs. If nil,
+    /// ``clientAuthorities`` or the system's authorities are used.
     public var authorities: String?
-    /// The common or alternative names of nodes' certificates; empty: the organizational unit decides.
+    /// The common or alternative names that identify node certificates. If empty, the organizational unit is
+    /// used.
     public var peerNames: [String] = []
     /// Whether nodes can identify themselves by a cluster key instead of a certificate.
     public var hasClusterKey = false
 
-    /// Files with a certificate and its key.
+    /// Creates settings from the paths of a certificate and its key.
     public init(certificate: String, key: String) { (self.certificate, self.key) = (certificate, key) }
 
     /// Whether nodes are recognised by their certificates.
@@ -33,7 +35,7 @@ public final class ServerSecrets: Sendable {
     public struct Reload: Sendable {
         /// Whether a new certificate or new authorities are in use.
         public var hasChanged = false
-        /// Why changed files are not in use.
+        /// The reason why changed files were rejected.
         public var failure: String?
     }
 
@@ -60,7 +62,7 @@ public final class ServerSecrets: Sendable {
     private let state: Mutex<(context: Context, failure: String?)>
     private let membership = Mutex<(host: String?, hasPeers: Bool)>((nil, false))
 
-    /// Reads the files. Throws if they can't be used at all; see also ``problems(hasPeers:)``.
+    /// Reads the files, and throws if they are unusable. See also ``problems(hasPeers:)``.
     public init(_ files: TLSFiles) throws(TLSError) {
         guard files.peerNames.isEmpty || files.authorities ?? files.clientAuthorities != nil else {
             throw TLSError(line: "--tls-peer-name needs --tls-ca or --tls-client-ca")
@@ -85,13 +87,13 @@ public final class ServerSecrets: Sendable {
         membership.withLock { $0 = (url.hasPrefix("https://") ? host : nil, hasPeers) }
     }
 
-    /// A new connection, on a socket that does not block.
+    /// Creates the session for a new connection on a non-blocking socket.
     func makeSession() -> TLSSession? { TLSSession(context) }
 
     /// When the certificates and CRLs in use expire.
     public var expiries: [Expiry] { context.expiries }
 
-    /// Why others would reject the certificate in use, as of now.
+    /// Returns the reasons why peers or clients would currently reject the certificate in use.
     public func problems(hasPeers: Bool) -> [CertificateProblem] {
         let context = context
         return CertificateProblem.all(of: context.identity, context.policy, files)
@@ -106,11 +108,11 @@ public final class ServerSecrets: Sendable {
         problems(hasPeers: hasPeers).map(\.description) + ignoredRevocationLists
     }
 
-    /// Why the files on disk are not in use; nil if they are.
+    /// The reason why the files on disk were rejected, or nil if they are in use.
     public var reloadFailure: String? { state.withLock { $0.failure } }
 
-    /// Takes over the changed files that are valid. The certificate and the authorities are independent: a
-    /// bad certificate does not hold up a revocation.
+    /// Reloads the changed files that are valid. The certificate and the authorities are reloaded
+    /// independently, so that a bad certificate does not delay a revocation.
     public func refresh(force: Bool = false) -> Reload {
         sources.withLock { sources in
             // A rejected certificate may have become valid meanwhile.
@@ -147,7 +149,7 @@ public final class ServerSecrets: Sendable {
         }
     }
 
-    /// Rejects a change that makes things worse than they are.
+    /// Rejects a change that would introduce a new problem.
     private func validate(_ identity: Identity, _ policy: TrustPolicy, replacing old: Context)
         throws(TLSError)
     {
@@ -166,11 +168,11 @@ public final class ServerSecrets: Sendable {
         let added = CertificateProblem.all(of: identity, policy, files).first { problem in
             guard problem.affectsClients || hasPeers else { return false }
             guard identity == old.identity else {
-                // Any certificate that is in date is better than an expired one.
+                // Any certificate within its validity period is better than an expired one.
                 return problem.kind == .outOfDate
                     || !existing.contains(problem.kind) && !existing.contains(.outOfDate)
             }
-            // A CRL always counts. Dropping the node's own authority would cut it off from its peers.
+            // A CRL is always accepted. Dropping the node's own authority would cut it off from its peers.
             return problem.kind != .revoked && !existing.contains(problem.kind) && hasPeers
         }
         if let added { throw TLSError(line: added.description) }
@@ -193,8 +195,8 @@ extension AuthorityBundle {
     }
 }
 
-/// OpenSSL's settings of connections. They are not changed once they are made, and OpenSSL counts who uses
-/// them, so threads may share them.
+/// An `SSL_CTX` with its identity and policy. It is immutable after `init` and reference-counted by OpenSSL,
+/// so threads may share it.
 final class Context: @unchecked Sendable {
     let pointer: OpaquePointer
     let identity: Identity
@@ -222,7 +224,7 @@ final class Context: @unchecked Sendable {
         parley_tls_disable_resumption(pointer)
         let authorities = [policy.clientBundle, policy.nodeBundle].flatMap { $0?.certificates ?? [] }
         for authority in Set(authorities) { SSL_CTX_add_client_CA(pointer, authority.pointer) }
-        // A client without a certificate is let in, and known to have none.
+        // A client without a certificate is accepted, and has no identity.
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, nil)
         SSL_CTX_set_cert_verify_callback(pointer, { context, _ in TLSSession.verifyClient(context) }, nil)
     }

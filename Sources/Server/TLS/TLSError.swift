@@ -1,13 +1,13 @@
 import COpenSSL
 
-/// Why something with certificates or keys can't be done, in a line that names the file or the cause.
+/// A certificate or key error, as one line that names the file or the cause.
 public struct TLSError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// The line.
+    /// The error message.
     public let description: String
 
     init(line: String) { description = line }
 
-    /// What OpenSSL says was wrong, behind what was tried.
+    /// Creates an error from the failed operation and OpenSSL's reason.
     init(_ attempt: String) {
         description = "\(attempt): \(Self.takeReason() ?? "OpenSSL gives no reason")"
     }

@@ -3,10 +3,10 @@ public import Platform
 import Primitives
 import Synchronization
 
-/// The encryption of one connection, which writes to a socket that somebody else closes.
+/// The TLS state of one connection. It does not own the socket.
 ///
-/// It can't be copied, so it belongs to one thread at a time. That is all that OpenSSL needs, and why it may
-/// be sent from one to another unchecked.
+/// It is noncopyable, so only one thread can use it at a time. OpenSSL requires nothing more, which makes the
+/// unchecked `Sendable` conformance safe.
 public struct TLSSession: ~Copyable, @unchecked Sendable {
     private let pointer: OpaquePointer
     private let records: UnsafeMutablePointer<RecordSocket>
@@ -26,7 +26,7 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         self.records = records
     }
 
-    /// How many sessions keep their buffers.
+    /// The number of sessions that keep their buffers.
     fileprivate static let keepers = Atomic<Int>(0)
 
     deinit {
@@ -35,28 +35,28 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         records.deinitialize(count: 1).deallocate()
     }
 
-    /// The session for whoever can't borrow it; good for as long as it lives.
+    /// An unowned reference for code that can't borrow the session. It is valid while the session is alive.
     public struct Reference {
         fileprivate let pointer: OpaquePointer
         fileprivate let records: UnsafeMutablePointer<RecordSocket>
     }
 
-    /// The session for whoever can't borrow it.
+    /// An unowned reference to this session.
     public var reference: Reference { Reference(pointer: pointer, records: records) }
 
-    /// From now on it reads from this socket, and writes to it.
+    /// Sets the socket for all further reads and writes.
     func use(_ socket: Int32) { records.pointee.socket = socket }
 
-    /// How far a handshake is.
+    /// The state of a handshake.
     enum Progress: Equatable {
         case done
         case wantsRead
         case wantsWrite
-        /// Without a reason if the client just went away.
+        /// The reason is nil if the client simply disconnected.
         case failed(String?)
     }
 
-    /// Goes on with the handshake as far as it goes.
+    /// Advances the handshake as far as possible without blocking.
     func shakeHands() -> Progress {
         ERR_clear_error()
         let answer = SSL_accept(pointer)
@@ -115,15 +115,15 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
 }
 
 extension TLSSession.Reference {
-    /// Reads what has come, into a buffer of three records (48 KiB) at least. What was taken from the kernel
-    /// is in it then, but for a part of a record, whose rest a poller reports.
+    /// Decrypts the available data into a buffer of at least three records (48 KiB). All bytes read from the
+    /// socket are consumed, except for a partial record, whose remainder the poller will report.
     public func receive(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
         precondition(buffer.count >= 3 * Self.longestRecord)
         if !records.pointee.keepsBuffers { noteRead() }
         var total = 0
         repeat {
-            // Otherwise each record takes two calls of the kernel. After the first, only what is here already
-            // and the rest of its last record is taken, for which there is room.
+            // Without read-ahead, each record takes two system calls. After the first record, read only the
+            // buffered data and the rest of its last record, which is sure to fit.
             SSL_set_read_ahead(pointer, total == 0 ? 1 : 0)
             let answer = SSL_read(
                 pointer, buffer.baseAddress.map { $0 + total }, Int32(clamping: buffer.count - total))
@@ -133,14 +133,14 @@ extension TLSSession.Reference {
         return .moved(total)
     }
 
-    /// Takes up to 2 KiB from the kernel, for the ``receive(into:)`` that has to follow. To decrypt for many
-    /// connections in a row is cheaper than between calls of the kernel.
+    /// Reads up to 2 KiB from the socket for a ``receive(into:)`` that must follow. Decrypting for many
+    /// connections in a batch is cheaper than decrypting between system calls.
     public func fetch(through buffer: UnsafeMutableRawBufferPointer) {
         records.pointee.fetch(through: .init(rebasing: buffer[..<2_048]))
     }
 
-    /// To get and free buffers for each record is dear. So connections that are used much keep theirs, 33 KiB
-    /// each, as long as there are no more than 256 of them.
+    /// Allocating buffers for each record is expensive, so up to 256 busy connections keep theirs, at 33 KiB
+    /// each.
     private func noteRead() {
         records.pointee.reads += 1
         guard records.pointee.reads % 256 == 0, TLSSession.keepers.load(ordering: .relaxed) < 256 else {
@@ -154,12 +154,13 @@ extension TLSSession.Reference {
     /// Whether the client's certificate has expired, was revoked or has lost its authority.
     public var isWithdrawn: Bool { records.pointee.accepted?.isWithdrawn.load(ordering: .acquiring) == true }
 
-    /// Whether the client has said that nothing more will come.
+    /// Whether the client has sent close_notify.
     public var hasEnded: Bool { SSL_get_shutdown(pointer) & SSL_RECEIVED_SHUTDOWN != 0 }
 
     private static let longestRecord = 16 * 1024
 
-    /// Writes what the socket takes. What it did not take must be offered again, with more behind it perhaps.
+    /// Writes as much as the socket accepts. The remainder must be passed again, optionally followed by more
+    /// data.
     public func send(_ buffer: UnsafeRawBufferPointer) -> Transfer {
         var total = 0
         while total < buffer.count {
@@ -173,14 +174,15 @@ extension TLSSession.Reference {
         return .moved(total)
     }
 
-    /// Tells the client that nothing more will come, as far as the socket takes it now.
+    /// Sends close_notify, if the socket accepts it without blocking.
     public func finishSending() {
         _ = SSL_shutdown(pointer)
         ERR_clear_error()
     }
 
-    /// The thread's queue of errors may hold those of other connections: to empty it before each record would
-    /// cost too much. Without it, what is neither a wait nor an end still shows as something else.
+    /// Classifies a failed read or write. Clearing the thread's error queue before each record would be too
+    /// slow, so it may hold other connections' errors and is cleared here. A real failure is still
+    /// distinguishable from a would-block or a clean close.
     private func failure(_ answer: Int32) -> Transfer {
         ERR_clear_error()
         return switch SSL_get_error(pointer, answer) {

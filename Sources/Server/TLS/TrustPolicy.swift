@@ -5,7 +5,8 @@ import Primitives
 final class TrustPolicy: Sendable {
     /// An accepted client certificate.
     struct Verdict {
-        /// Nil if it is neither a node nor a user: the client is treated as if it had sent none.
+        /// Nil if the certificate identifies neither a node nor a user. The client is then treated as if it
+        /// had sent none.
         var identity: ClientCertificate?
         /// When it has to be verified again.
         var expiry = WallTime(milliseconds: .max)
@@ -13,14 +14,14 @@ final class TrustPolicy: Sendable {
 
     /// The content of `--tls-ca` and of `--tls-client-ca`.
     let nodeBundle, clientBundle: AuthorityBundle?
-    /// Nil: the system's authorities for servers, and none for clients.
+    /// If nil, servers are verified against the system's authorities, and clients against none.
     let nodes: TrustStore?
     private let clients: TrustStore?
     private let peerNames: [String]
 
     init(nodes: AuthorityBundle?, clients: AuthorityBundle?, peerNames: [String] = []) throws(TLSError) {
         (nodeBundle, clientBundle, self.peerNames) = (nodes, clients, peerNames)
-        // A revocation counts in whichever file it is.
+        // A CRL in either file applies to both stores.
         let lists = (nodes?.revocationLists ?? []) + (clients?.revocationLists ?? [])
         func store(_ bundle: AuthorityBundle?) throws(TLSError) -> TrustStore? {
             guard let bundle else { return nil }
@@ -33,7 +34,7 @@ final class TrustPolicy: Sendable {
     /// Whether certificates identify nodes or users.
     var identifiesClients: Bool { clients != nil || !peerNames.isEmpty }
 
-    /// Whether clients are asked for a certificate, if only to turn away a revoked node.
+    /// Whether clients are asked for a certificate, even if only to reject revoked nodes.
     var requestsCertificates: Bool { identifiesClients || nodeBundle?.revocationLists.isEmpty == false }
 
     /// Whether a later CRL of the same authority, in either file, replaces this one.
@@ -95,7 +96,7 @@ final class TrustPolicy: Sendable {
         }
     }
 
-    /// `*.` in the pattern stands for one label. A wildcard in the certificate has no special meaning.
+    /// `*.` in the pattern matches one label. A wildcard in the certificate has no special meaning.
     private static func matches(_ name: String, _ pattern: String) -> Bool {
         guard pattern.hasPrefix("*.") else { return name.utf8.elementsEqual(pattern.utf8) }
         let suffix = name.utf8.drop { $0 != UInt8(ascii: ".") && $0 != UInt8(ascii: "/") }
@@ -106,7 +107,7 @@ final class TrustPolicy: Sendable {
         leaf.subject(NID_organizationalUnitName).contains(ClientCertificate.nodeUnit)
     }
 
-    /// Without client authorities, other certificates than revoked or expired ones of nodes are ignored.
+    /// Without client authorities, rejects revoked or expired node certificates and ignores all others.
     private func rejectIfWithdrawn(_ chain: [Certificate]) throws(VerificationError) -> Verdict {
         switch verify(chain, by: nodes, for: .any) {
         case .success(let expiry): return Verdict(expiry: expiry)

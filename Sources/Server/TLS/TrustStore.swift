@@ -1,11 +1,11 @@
 import COpenSSL
 import Primitives
 
-/// Why a certificate chain is not accepted.
+/// The reason why a certificate chain was rejected.
 struct VerificationError: Error, Equatable, CustomStringConvertible {
     /// An `X509_V_ERR_` constant, which also selects the TLS alert.
     let code: Int32
-    /// The certificate of the chain that is at fault.
+    /// The subject of the certificate that failed verification.
     let subject: String
 
     var description: String { "\(String(cString: X509_verify_cert_error_string(Int(code)))) (\(subject))" }
@@ -86,7 +86,7 @@ final class TrustStore: @unchecked Sendable {
         return path.map(\.notAfter).min() ?? WallTime(milliseconds: 0)
     }
 
-    /// Makes an `SSL_CTX` take the intermediates that its certificate lacks from the authorities.
+    /// Makes an `SSL_CTX` complete its certificate chain with intermediates from this store.
     func completeChains(in context: OpaquePointer) { parley_tls_complete_chains(context, store) }
 
     /// Only the issuer's newest CRL counts, so that a hold can be lifted.
@@ -105,7 +105,7 @@ final class TrustStore: @unchecked Sendable {
         guard let leaf = chain.first, let context = X509_STORE_CTX_new() else { throw unspecified }
         defer {
             X509_STORE_CTX_free(context)
-            // libcurl and SSL_get_error would take a leftover error for the handshake's.
+            // libcurl and SSL_get_error would mistake a leftover error for a handshake failure.
             ERR_clear_error()
         }
         let result: Result<[Certificate], VerificationError> = Certificate.withStack(of: chain) { stack in

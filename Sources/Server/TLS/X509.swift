@@ -1,4 +1,4 @@
-// Owners of OpenSSL's objects.
+// Reference-counted wrappers for OpenSSL objects.
 
 import COpenSSL
 import Glibc
@@ -188,7 +188,7 @@ struct Identity: Sendable, Equatable {
 
     static func == (left: Identity, right: Identity) -> Bool { left.chain == right.chain }
 
-    /// Makes an `SSL_CTX` present it. Fails for a key that is too weak, for example.
+    /// Installs the identity in an `SSL_CTX`. Returns false on failure, for example if the key is too weak.
     func install(in context: OpaquePointer) -> Bool {
         Certificate.withStack(of: chain.dropFirst()) {
             // An empty chain would stop OpenSSL from completing it.

@@ -1,13 +1,13 @@
-// How metrics are told to those who scrape them. Two texts that look alike and differ in small ways:
-// Prometheus' text format 0.0.4 and OpenMetrics 1.0.0.
+// The two exposition formats for metrics scrapers, which differ only in details: the Prometheus text format
+// 0.0.4 and OpenMetrics 1.0.0.
 
 extension Metrics {
     /// A text format for metrics.
     public enum Format: Sendable {
         /// Prometheus' text format, version 0.0.4.
         case prometheus
-        /// OpenMetrics, version 1.0.0: counters' families are named without `_total`, units are declared, and
-        /// the text ends with `# EOF`, so that a truncated one is not taken for whole.
+        /// OpenMetrics, version 1.0.0. Counter families are named without `_total`, units are declared, and
+        /// the text ends with `# EOF` so that truncation can be detected.
         case openMetrics
 
         /// The value of the `Content-Type` field.
@@ -18,8 +18,8 @@ extension Metrics {
             }
         }
 
-        /// The format for a request with this `Accept` field: OpenMetrics only if it is asked for by name and
-        /// not refused by `q=0`.
+        /// Selects the format for an `Accept` header field. OpenMetrics is used only if it is listed
+        /// explicitly without `q=0`.
         public init(accept: String?) {
             self = .prometheus
             for range in (accept ?? "").lowercased().split(separator: ",") {
@@ -32,8 +32,7 @@ extension Metrics {
         }
     }
 
-    /// All families as text in UTF-8, in the order of their registration. Families without series are left
-    /// out.
+    /// Renders all families as UTF-8 text, in registration order. Families without series are omitted.
     public func exposition(_ format: Format) -> [UInt8] {
         var text = ExpositionText(format: format)
         for family in families where !family.series.isEmpty {
@@ -69,7 +68,7 @@ extension Metrics {
     }
 }
 
-/// The lines of an exposition while they are being written.
+/// A builder for the exposition text.
 private struct ExpositionText {
     let format: Metrics.Format
     private(set) var bytes: [UInt8] = []
@@ -81,7 +80,7 @@ private struct ExpositionText {
         bytes.append(10)
     }
 
-    /// The lines that come before a family's samples.
+    /// Writes the metadata lines that precede a family's samples.
     mutating func describe(_ family: Metrics.FamilyRecord) {
         let type: String
         var name = family.name
@@ -106,7 +105,6 @@ private struct ExpositionText {
         line("# HELP \(name) \(help)")
     }
 
-    /// One sample.
     mutating func sample(
         _ family: Metrics.FamilyRecord, _ suffix: String, _ values: [String], bucket: String? = nil,
         value: String
@@ -118,10 +116,11 @@ private struct ExpositionText {
         line(text + " " + value)
     }
 
-    /// A bucket's bound: OpenMetrics wants it in the form of a float, Prometheus writes whole numbers short.
+    /// Formats a bucket bound. OpenMetrics requires a float, while Prometheus omits the fraction of whole
+    /// numbers.
     func bound(_ bound: Double) -> String { format == .openMetrics ? "\(bound)" : number(bound) }
 
-    /// Backslash and line feed escaped, and quotation marks where they would end the text.
+    /// Escapes backslashes and line feeds, and quotation marks if `quotes` is set.
     private func escaped(_ text: String, quotes: Bool) -> String {
         guard text.utf8.contains(where: { $0 == 92 || $0 == 10 || $0 == 34 }) else { return text }
         var result = ""
@@ -137,7 +136,8 @@ private struct ExpositionText {
     }
 }
 
-/// A sample's value: whole numbers without a fraction, and the words of both formats for what is no number.
+/// Formats a sample value. Whole numbers have no fraction, and non-finite values use the spelling of both
+/// formats.
 private func number(_ value: Double) -> String {
     if value.isNaN { return "NaN" }
     if value.isInfinite { return value > 0 ? "+Inf" : "-Inf" }

@@ -1,23 +1,23 @@
-// A histogram for latencies of any size at one fixed relative error, as in HdrHistogram (Tene): 64 linear
-// buckets for each power of two.
+// A latency histogram with a fixed relative error over any range, as in HdrHistogram (Tene). It has 64 linear
+// buckets per power of two.
 
-/// Counts whole numbers, usually nanoseconds, and tells their quantiles to within 1.6 %.
+/// Records integers, usually nanoseconds, and reports their quantiles to within 1.6 %.
 public struct LatencyHistogram: Sendable, Equatable {
     private static let subBuckets = 64
     private static let subBits = 6
 
     private var buckets = [UInt64](repeating: 0, count: 59 * subBuckets)
-    /// How many numbers were counted.
+    /// The number of recorded values.
     public private(set) var count: UInt64 = 0
-    /// Their sum; saturates.
+    /// The sum of the values, saturating on overflow.
     public private(set) var sum: UInt64 = 0
-    /// The largest, exactly; 0 if there was none.
+    /// The exact largest value, or 0 if there is none.
     public private(set) var max: UInt64 = 0
 
-    /// Starts empty.
+    /// Creates an empty histogram.
     public init() {}
 
-    /// Counts `value`.
+    /// Records a value.
     public mutating func record(_ value: UInt64) {
         buckets[LatencyHistogram.bucket(of: value)] += 1
         count += 1
@@ -26,7 +26,7 @@ public struct LatencyHistogram: Sendable, Equatable {
         max = Swift.max(max, value)
     }
 
-    /// Adds all that `other` counted.
+    /// Adds all values that `other` has recorded.
     public mutating func merge(_ other: LatencyHistogram) {
         for place in buckets.indices { buckets[place] += other.buckets[place] }
         count += other.count
@@ -35,11 +35,11 @@ public struct LatencyHistogram: Sendable, Equatable {
         max = Swift.max(max, other.max)
     }
 
-    /// The least number that at least `fraction` of all numbers don't exceed (the nearest-rank quantile),
-    /// rounded up to the end of its bucket but never beyond ``max``. 0 if nothing was counted.
+    /// Returns the nearest-rank quantile, rounded up to the end of its bucket but at most ``max``. Returns 0
+    /// if the histogram is empty.
     public func quantile(_ fraction: Double) -> UInt64 {
         guard count > 0 else { return 0 }
-        // A hair less, so that 0.07 of 100 is the 7th and not, by rounding of the product, the 8th.
+        // Subtract an epsilon, so that floating-point error does not turn 0.07 of 100 into rank 8.
         let rank = Swift.max(1, UInt64((fraction * Double(count) * (1 - 1e-12)).rounded(.up)))
         var seen: UInt64 = 0
         for place in buckets.indices where buckets[place] > 0 {
@@ -49,10 +49,11 @@ public struct LatencyHistogram: Sendable, Equatable {
         return max
     }
 
-    /// The mean, 0 if nothing was counted.
+    /// The mean, or 0 if the histogram is empty.
     public var mean: Double { count == 0 ? 0 : Double(sum) / Double(count) }
 
-    /// Values below 64 have a bucket each; above, the six bits after the leading one choose it.
+    /// Each value below 64 has its own bucket. For larger values, the six bits after the leading one select
+    /// the bucket.
     static func bucket(of value: UInt64) -> Int {
         guard value >= UInt64(subBuckets) else { return Int(value) }
         let exponent = 63 - value.leadingZeroBitCount

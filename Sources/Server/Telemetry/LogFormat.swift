@@ -1,20 +1,19 @@
-// One event, one line: whatever a message or a value holds, it can neither begin a second line nor forge a
-// field of this one.
+// Each event is one line. Escaping ensures that no message or value can start another line or forge a field.
 
 public import Logging
 public import Primitives
 
-/// How log lines are written.
+/// The format of log lines.
 public enum LogFormat: String, Sendable, CaseIterable {
     /// `2026-11-22T10:52:33.120Z info n1 became leader term=7`
     case text
     /// `{"time":"2026-11-22T10:52:33.120Z","level":"info","node":"n1","message":"became leader","term":"7"}`
     case json
 
-    /// The line for one event, without its line feed. Metadata are sorted by key.
+    /// Formats an event as a line without the line feed. Metadata is sorted by key.
     ///
-    /// In JSON a metadata key that is the name of a member of every line (`time`, `level`, `node`, `message`)
-    /// gets the prefix `meta_`.
+    /// In JSON, a metadata key that collides with a standard field (`time`, `level`, `node`, `message`) gets
+    /// the prefix `meta_`.
     public func line(
         time: WallTime, level: Logger.Level, node: String, message: String, metadata: Logger.Metadata
     ) -> String {
@@ -39,14 +38,14 @@ public enum LogFormat: String, Sendable, CaseIterable {
     }
 }
 
-/// `text` as it stands if it needs no quotation marks, else quoted.
+/// Returns `text` unchanged, or quoted if necessary.
 private func bare(_ text: String) -> String {
     let plain =
         !text.isEmpty && text.utf8.allSatisfy { $0 > 32 && $0 != 34 && $0 != 61 && $0 != 92 && $0 != 127 }
     return plain ? text : "\"\(escaped(text, quotes: true))\""
 }
 
-/// Control characters, and those that a terminal may take for commands, as JSON escapes.
+/// Replaces control characters, including those that a terminal may interpret, with JSON escapes.
 private func escaped(_ text: String, quotes: Bool) -> String {
     func isPlain(_ scalar: Unicode.Scalar) -> Bool {
         scalar.value >= 32 && !(127..<160).contains(scalar.value) && scalar != "\u{2028}"

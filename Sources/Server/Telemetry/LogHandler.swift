@@ -1,5 +1,5 @@
-// Log lines leave through one write each and never make a node wait: a thread of their own writes them, and
-// if nobody reads the other end, lines are dropped and counted instead.
+// Logging never blocks a node. A dedicated thread writes each line with one system call, and if the reader
+// stalls, lines are dropped and counted.
 
 import Glibc
 public import Logging
@@ -7,16 +7,16 @@ public import Platform
 public import Primitives
 import Synchronization
 
-/// Where log lines go: a descriptor, and a count of the lines that it did not take.
+/// Writes log lines to a descriptor, and counts those that had to be dropped.
 ///
-/// The descriptor may block, as a pipe or a terminal that nobody reads does, and may be shared with other
-/// processes, so that it can't be told not to: only the sink's own thread waits for it.
+/// The descriptor may block, like a pipe or terminal that is not being read. It can't be made non-blocking,
+/// because it may be shared with other processes, so only the sink's own thread waits on it.
 public final class LogSink: Sendable {
-    /// What the sink and its thread share.
+    /// The state that the sink shares with its thread.
     fileprivate final class Queue: Sendable {
         let lines: Mailbox<[UInt8]?>
         let lost = Atomic<Int>(0)
-        /// Lines that were taken and not written yet.
+        /// The number of lines that are queued but not yet written.
         let pending = Atomic<Int>(0)
 
         init(capacity: Int) throws(SystemError) { lines = try Mailbox(capacity: capacity) }
@@ -24,8 +24,8 @@ public final class LogSink: Sendable {
 
     private let queue: Queue
 
-    /// Writes to `descriptor`, which stays the caller's; standard error by default. No more than `capacity`
-    /// lines wait to be written, and as many that the thread has taken already.
+    /// Creates a sink for `descriptor`, which is standard error by default and remains owned by the caller.
+    /// At most `capacity` lines are queued, plus as many that the thread is already writing.
     public init(descriptor: Int32 = 2, capacity: Int = 4096) throws(SystemError) {
         queue = try Queue(capacity: capacity)
         _ = try startThread(named: "log", owning: LogWriter(descriptor: descriptor, queue: queue)) {
@@ -35,10 +35,10 @@ public final class LogSink: Sendable {
 
     deinit { _ = queue.lines.post(nil) }
 
-    /// How many lines were not taken since the last one that was.
+    /// The number of lines dropped since the last accepted one.
     public var dropped: Int { queue.lost.load(ordering: .relaxed) }
 
-    /// Has the line written with a line feed, or drops it if too many wait.
+    /// Queues the line with a line feed, or drops it if the queue is full.
     func write(_ line: String) {
         var bytes = Array(line.utf8)
         bytes.append(10)
@@ -52,7 +52,7 @@ public final class LogSink: Sendable {
         if isPlanted(.logLinesBlock) { _ = flush(within: .seconds(3_600)) }
     }
 
-    /// Waits until all lines are written, but no longer than `patience`; whether they are.
+    /// Waits up to `timeout` for all lines to be written, and returns whether they were.
     public func flush(within patience: Instant.Span) -> Bool {
         let end = Clock.now() + patience
         while queue.pending.load(ordering: .acquiring) > 0 {
@@ -63,7 +63,7 @@ public final class LogSink: Sendable {
     }
 }
 
-/// The thread that waits for the descriptor.
+/// The thread that writes to the descriptor.
 private struct LogWriter: ~Copyable {
     let descriptor: Int32
     let queue: LogSink.Queue
@@ -81,8 +81,8 @@ private struct LogWriter: ~Copyable {
         }
     }
 
-    /// Writes a line with one call where the descriptor takes it, so that lines of processes don't mix. One
-    /// that is broken takes nothing.
+    /// Writes a line with a single call if possible, so that the lines of different processes do not
+    /// interleave. Drops the line on an error.
     private func write(_ line: [UInt8]) {
         var rest = line[...]
         while !rest.isEmpty {
@@ -99,20 +99,21 @@ private struct LogWriter: ~Copyable {
     }
 }
 
-/// Hands swift-log's events to a ``LogSink`` as lines that begin with time, level and node.
+/// A swift-log handler that writes events to a ``LogSink``, as lines that start with the time, level and
+/// node.
 public struct LineLogHandler: LogHandler {
-    /// The least level that is written.
+    /// The minimum level that is written.
     public var logLevel: Logger.Level
-    /// Added to every line's own metadata, which win.
+    /// Metadata that is added to every line. A line's own metadata takes precedence.
     public var metadata: Logger.Metadata = [:]
-    /// Asked for metadata at each line.
+    /// Provides additional metadata for each line.
     public var metadataProvider: Logger.MetadataProvider?
 
     private let node: String
     private let format: LogFormat
     private let sink: LogSink
 
-    /// Writes lines of `node` (may be empty: no node) to `sink`.
+    /// Creates a handler that writes to `sink`. `node` may be empty.
     public init(node: String, format: LogFormat, level: Logger.Level, sink: LogSink) {
         self.node = node
         self.format = format
@@ -120,7 +121,7 @@ public struct LineLogHandler: LogHandler {
         self.sink = sink
     }
 
-    /// One value of the metadata that every line carries.
+    /// Accesses the metadata that is added to every line.
     public subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
         set { metadata[key] = newValue }
@@ -141,8 +142,8 @@ public struct LineLogHandler: LogHandler {
     }
 }
 
-/// Makes every `Logger` of this process write lines of `node` to standard error. Call it once, early, and
-/// flush the sink before the process ends.
+/// Makes every `Logger` in this process write to standard error, labelled with `node`. Call it once at
+/// startup, and flush the sink before the process exits.
 public func startLogging(
     node: String, format: LogFormat, level: Logger.Level
 ) throws(SystemError) -> LogSink {

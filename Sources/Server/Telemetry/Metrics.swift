@@ -1,16 +1,16 @@
-// The hot path adds to an array element and nothing more: no lock, no hashing, no name. Names and labels are
-// looked at when a series is registered and when somebody asks for the exposition.
+// The hot path only updates an array element, without locks, hashing or name lookups. Names and labels are
+// used only for registration and exposition.
 
 /// The counters, gauges and histograms of one node.
 ///
-/// A value owned by one thread, usually the node's. Register what you count once, keep the handles, and pass
-/// them to ``increment(_:by:)``, ``set(_:to:)`` and ``observe(_:in:)``. Each family holds at most
-/// ``seriesLimit`` series, so that labels taken from outside can not fill the memory: whatever comes after
-/// that is counted in one series whose label values are all `other`.
+/// The value is owned by one thread, usually the node's. Register each metric once, keep its handle, and pass
+/// that to ``increment(_:by:)``, ``set(_:to:)`` and ``observe(_:in:)``. Each family holds at most
+/// ``seriesLimit`` series, so that labels from external input can't exhaust memory. Any further series are
+/// merged into one whose label values are all `other`.
 public struct Metrics: Sendable {
-    /// A number that only grows. Registered by ``counter(in:_:)``.
+    /// A monotonically increasing value. Registered by ``counter(in:_:)``.
     public struct Counter: Sendable, Hashable { let slot: Int }
-    /// A number that goes up and down. Registered by ``gauge(in:_:)``.
+    /// A value that can increase and decrease. Registered by ``gauge(in:_:)``.
     public struct Gauge: Sendable, Hashable { let slot: Int }
     /// A distribution over fixed buckets. Registered by ``histogram(in:_:)``.
     public struct Histogram: Sendable, Hashable {
@@ -18,30 +18,30 @@ public struct Metrics: Sendable {
         let firstBucket: Int
         let bounds: Int
     }
-    /// Series of one name that differ in their labels. Registered by ``family(_:_:help:labels:)``.
+    /// The series that share a name and differ in their labels. Registered by ``family(_:_:help:labels:)``.
     public struct Family: Sendable, Hashable { let place: Int }
 
-    /// What a family holds.
+    /// The type of a metric family.
     public enum Kind: Sendable, Equatable {
-        /// Numbers that only grow; exposed with the suffix `_total`.
+        /// Monotonically increasing integers, exposed with the suffix `_total`.
         case counter
-        /// Numbers that only grow and may have fractions, or are told and not counted. They are set as gauges
-        /// are, and named with `_total`.
+        /// Counters that may be fractional or are measured elsewhere. They are set like gauges, and their
+        /// names end in `_total`.
         case total
-        /// Numbers that go up and down.
+        /// Values that can increase and decrease.
         case gauge
         /// Distributions over buckets with these upper bounds (inclusive, ascending); `+Inf` is added.
         case histogram(bounds: [Double])
     }
 
-    /// The most series in one family.
+    /// The maximum number of series in a family.
     public static let seriesLimit = 1000
 
     struct Series: Sendable {
         var labels: [String]
-        /// Into `counters`, `gauges` or `sums`, by the family's kind.
+        /// The index into `counters`, `gauges` or `sums`, depending on the family's kind.
         var slot: Int
-        /// Into `buckets`; histograms only.
+        /// The index into `buckets`, for histograms.
         var firstBucket: Int
     }
 
@@ -51,47 +51,48 @@ public struct Metrics: Sendable {
         var kind: Kind
         var labelNames: [String]
         var series: [Series] = []
-        /// Label values to the place in `series`; only ever looked up, never walked.
+        /// Maps label values to an index in `series`. It is never iterated, so its order does not matter.
         var places: [[String]: Int] = [:]
-        /// Into `allBounds`; histograms only.
+        /// The index into `allBounds`, for histograms.
         var firstBound = 0
     }
 
     private(set) var families: [FamilyRecord] = []
     private(set) var counters: [UInt64] = []
     private(set) var gauges: [Double] = []
-    /// Sums of what histograms observed, by slot.
+    /// The sum of each histogram's observations, by slot.
     private(set) var sums: [Double] = []
-    /// Where the bounds of the histogram with this slot begin in `allBounds`.
+    /// The start of each histogram's bounds in `allBounds`, by slot.
     private var boundsStart: [Int] = []
-    /// Observations by bucket, not cumulative: for each histogram one place per bound and one for `+Inf`.
+    /// The non-cumulative bucket counts. Each histogram has one per bound and one for `+Inf`.
     private(set) var buckets: [UInt64] = []
     private var allBounds: [Double] = []
 
-    /// Starts without any family.
+    /// Creates an empty registry.
     public init() {}
 
-    /// Registers a family, which stands in the exposition in the order of registration.
+    /// Registers a family. Families are exposed in registration order.
     ///
     /// - Parameters:
-    ///   - name: as in the exposition. A counter's `_total` may be left out.
-    ///   - labels: the names of the labels; each series gives their values in this order.
+    ///   - name: The exposed name. A counter's `_total` suffix is optional.
+    ///   - labels: The label names. Each series lists its values in this order.
     ///
-    /// Stops the process if the name or a label is not one that Prometheus accepts, if it was registered
-    /// before, or if bounds don't ascend: those are mistakes of the programmer.
+    /// Traps if the name or a label is invalid for Prometheus, the name is already registered, or the bounds
+    /// are not ascending.
     public mutating func family(_ name: String, _ kind: Kind, help: String, labels: [String] = []) -> Family {
         var base = name
         if kind == .counter, base.hasSuffix("_total") { base.removeLast("_total".count) }
         precondition(isMetricName(base), "not a metric name: \(name)")
-        precondition(kind != .total || name.hasSuffix("_total"), "what only grows ends with _total: \(name)")
-        precondition(labels.allSatisfy(isLabelName), "not label names: \(labels)")
+        precondition(
+            kind != .total || name.hasSuffix("_total"), "a counter's name must end with _total: \(name)")
+        precondition(labels.allSatisfy(isLabelName), "invalid label names: \(labels)")
         precondition(!families.contains { $0.name == base }, "metric registered twice: \(name)")
         var record = FamilyRecord(name: base, help: help, kind: kind, labelNames: labels)
         if case .histogram(let bounds) = kind {
             precondition(
                 zip(bounds, bounds.dropFirst()).allSatisfy { $0 < $1 } && bounds.allSatisfy(\.isFinite),
                 "bounds must be finite and ascend: \(name)")
-            precondition(!labels.contains("le"), "le is the buckets' own label: \(name)")
+            precondition(!labels.contains("le"), "the label le is reserved for histogram buckets: \(name)")
             record.firstBound = allBounds.count
             allBounds.append(contentsOf: bounds)
         }
@@ -99,21 +100,21 @@ public struct Metrics: Sendable {
         return Family(place: families.count - 1)
     }
 
-    /// The counter of `family` with these label values; the same one each time.
+    /// Returns the counter of `family` with these label values, creating it if necessary.
     public mutating func counter(in family: Family, _ labels: [String] = []) -> Counter {
         precondition(
             families[family.place].kind == .counter, "\(families[family.place].name) holds no counters")
         return Counter(slot: series(in: family, labels).slot)
     }
 
-    /// The gauge of `family` with these label values; the same one each time.
+    /// Returns the gauge of `family` with these label values, creating it if necessary.
     public mutating func gauge(in family: Family, _ labels: [String] = []) -> Gauge {
         let kind = families[family.place].kind
         precondition(kind == .gauge || kind == .total, "\(families[family.place].name) holds no gauges")
         return Gauge(slot: series(in: family, labels).slot)
     }
 
-    /// The histogram of `family` with these label values; the same one each time.
+    /// Returns the histogram of `family` with these label values, creating it if necessary.
     public mutating func histogram(in family: Family, _ labels: [String] = []) -> Histogram {
         guard case .histogram(let bounds) = families[family.place].kind else {
             preconditionFailure("\(families[family.place].name) holds no histograms")
@@ -122,17 +123,17 @@ public struct Metrics: Sendable {
         return Histogram(slot: series.slot, firstBucket: series.firstBucket, bounds: bounds.count)
     }
 
-    /// A counter that is the only one of its name.
+    /// Registers a counter without labels.
     public mutating func counter(_ name: String, help: String) -> Counter {
         counter(in: family(name, .counter, help: help))
     }
 
-    /// A gauge that is the only one of its name.
+    /// Registers a gauge without labels.
     public mutating func gauge(_ name: String, help: String) -> Gauge {
         gauge(in: family(name, .gauge, help: help))
     }
 
-    /// A histogram that is the only one of its name.
+    /// Registers a histogram without labels.
     public mutating func histogram(
         _ name: String, help: String, bounds: [Double] = latencyBounds
     ) -> Histogram {
@@ -144,21 +145,21 @@ public struct Metrics: Sendable {
         counters[counter.slot] &+= amount
     }
 
-    /// Gives a counter that is kept elsewhere (by a thread of its own, by the kernel) its present value.
+    /// Sets a counter that is maintained elsewhere, such as by another thread or the kernel.
     public mutating func set(_ counter: Counter, to value: UInt64) { counters[counter.slot] = value }
 
     /// Sets a gauge.
     public mutating func set(_ gauge: Gauge, to value: Double) { gauges[gauge.slot] = value }
 
-    /// Sets a gauge to a whole number.
+    /// Sets a gauge to an integer.
     public mutating func set(_ gauge: Gauge, to value: some BinaryInteger) {
         gauges[gauge.slot] = Double(value)
     }
 
-    /// Adds to a gauge; a negative amount takes away.
+    /// Adds an amount, which may be negative, to a gauge.
     public mutating func add(_ amount: Double, to gauge: Gauge) { gauges[gauge.slot] += amount }
 
-    /// Counts an observation, in the unit that the name says (seconds, bytes).
+    /// Records an observation, in the unit of the metric's name (seconds or bytes).
     public mutating func observe(_ value: Double, in histogram: Histogram) {
         let start = boundsStart[histogram.slot]
         var bucket = 0
@@ -167,11 +168,11 @@ public struct Metrics: Sendable {
         sums[histogram.slot] += value
     }
 
-    /// A counter's present value.
+    /// Returns a counter's current value.
     public func value(of counter: Counter) -> UInt64 { counters[counter.slot] }
-    /// A gauge's present value.
+    /// Returns a gauge's current value.
     public func value(of gauge: Gauge) -> Double { gauges[gauge.slot] }
-    /// How many observations a histogram counted.
+    /// Returns the number of observations in a histogram.
     public func count(of histogram: Histogram) -> UInt64 {
         buckets[histogram.firstBucket...(histogram.firstBucket + histogram.bounds)].reduce(0, &+)
     }
@@ -223,7 +224,7 @@ private func isMetricName(_ name: String) -> Bool {
     isLabelName(String(name.filter { $0 != ":" }))
 }
 
-/// `[a-zA-Z_][a-zA-Z0-9_]*`, without the prefix `__` that Prometheus keeps for itself.
+/// `[a-zA-Z_][a-zA-Z0-9_]*`, excluding the prefix `__` that Prometheus reserves.
 private func isLabelName(_ name: String) -> Bool {
     guard let first = name.utf8.first, !(48...57).contains(first), !name.hasPrefix("__") else { return false }
     return name.utf8.allSatisfy {

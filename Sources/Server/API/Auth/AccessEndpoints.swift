@@ -1,4 +1,4 @@
-// Requests about users, roles and tokens.
+// Routes for users, roles and tokens.
 
 import HTTP
 import JSON
@@ -20,7 +20,7 @@ extension RouteEntry {
                 "switchAuth", .put, "/auth", .of(SwitchAccess.self), [.enabled] + Parameter.routing
             ) { api, asked throws(Problem) in
                 guard asked.parameters[.enabled] != nil else {
-                    throw asked.parameters.missing(.enabled, "true, or false")
+                    throw asked.parameters.missing(.enabled, "true or false")
                 }
                 let isEnabled = try asked.parameters.flag(.enabled)
                 return .write(
@@ -77,13 +77,14 @@ extension RouteEntry {
                     throw asked.parameters.missing(.action, "one of \(words)")
                 }
                 guard let right = Right(.text(action)) else {
-                    throw asked.parameters.bad(.action, Array(action.utf8), "is one of \(words)")
+                    throw asked.parameters.bad(.action, Array(action.utf8), "must be one of \(words)")
                 }
                 guard let resource = try asked.parameters.text(.resource) else {
-                    throw asked.parameters.missing(.resource, "as in kv:app/db")
+                    throw asked.parameters.missing(.resource, "for example kv:app/db")
                 }
                 guard let need = Need(right, resource: resource) else {
-                    throw asked.parameters.bad(.resource, Array(resource.utf8), "is as in \(resourceForm)")
+                    throw asked.parameters.bad(
+                        .resource, Array(resource.utf8), "must look like \(resourceForm)")
                 }
                 return .found { keyspace, _ in .json { $0.field("allowed", keyspace.allowsReader(need)) } }
             },
@@ -112,14 +113,14 @@ extension RouteEntry {
             }
         ) { api, asked throws(Problem) in
             let name = try api.thing("user", asked)
-            guard Access.isName(name) else { throw Problem(.badRequest, "the name of a user \(nameForm)") }
+            guard Access.isName(name) else { throw Problem(.badRequest, "a user name \(nameForm)") }
             let said = try said(asked, api, ["password", "password_hash", "roles"])
             let roles = try said.names("roles")
             let hash = try said.hash(maxMemory: api.settings.limits.passwordHashBytes)
             let drops = said.json["password"] == .null
             let password = drops ? nil : try said.password()
             guard password == nil && !drops || hash == nil else {
-                throw Problem.invalid("password_hash", "and password exclude each other")
+                throw Problem.invalid("password_hash", "and password are mutually exclusive")
             }
             return (
                 password.map { .plain($0) } ?? hash.map { .hashed($0) },
@@ -182,7 +183,7 @@ extension RouteEntry {
             }
         ) { api, asked throws(Problem) in
             let name = try api.thing("role", asked)
-            guard Access.isName(name) else { throw Problem(.badRequest, "the name of a role \(nameForm)") }
+            guard Access.isName(name) else { throw Problem(.badRequest, "a role name \(nameForm)") }
             let grants = try said(asked, api, ["grants"]).grants()
             return PutRole { ($0.role, $0.grants) = (name, grants) }
         },
@@ -223,7 +224,7 @@ extension RouteEntry {
             let (user, roles) = (try said.text("user"), try said.names("roles"))
             let (name, ttl, scope) = (try said.text("name"), try said.ttl(most: 87_600), try said.scope())
             if let name, name.utf8.count > Store.Limits.nameBytes {
-                throw Problem.invalid("name", "has up to \(Store.Limits.nameBytes) bytes")
+                throw Problem.invalid("name", "must be at most \(Store.Limits.nameBytes) bytes")
             }
             return (
                 nil,
@@ -265,7 +266,7 @@ extension RouteEntry {
         }
     }
 
-    /// The only answer that ever has a token's secret.
+    /// Renders a new token. No other response contains a token's secret.
     private static func token(_ made: AccessChange, _ secrets: SecretPlan.Secrets) -> Telling {
         .json(201) { json in
             json.field("token", secrets.token.map { TokenText.text(id: $0.id, secret: $0.secret) })
@@ -276,18 +277,18 @@ extension RouteEntry {
     }
 }
 
-private let nameForm = "has 1 to 64 letters, digits, '-', '_', '.' and '@'"
+private let nameForm = "must consist of 1 to 64 letters, digits, '-', '_', '.' and '@'"
 private let resourceForm = "kv:app/*, locks:deploy, queues or *"
 
 private func said(_ asked: Asked, _ api: NativeAPI, _ names: [String]) throws(Problem) -> Said {
     try Said(asked, api, names)
 }
 
-/// The members of a request's JSON object.
+/// The JSON object in a request body, with validating accessors.
 private struct Said {
     let json: JSONValue
 
-    /// Without a body there are none.
+    /// An empty body counts as an empty object. Members that are not in `names` are rejected.
     init(_ asked: Asked, _ api: NativeAPI, _ names: [String]) throws(Problem) {
         try api.expectJSON(asked.request)
         guard !asked.request.body.isEmpty else {
@@ -295,7 +296,7 @@ private struct Said {
             return
         }
         do { json = try JSONValue(parsing: asked.request.body) } catch { throw Problem(reading: error) }
-        guard case .object(let members) = json else { throw Problem.invalid("", "has to be an object") }
+        guard case .object(let members) = json else { throw Problem.invalid("", "must be an object") }
         for member in members where !names.contains(member.name) {
             throw Problem.unknownMember(member.name, among: names)
         }
@@ -303,7 +304,7 @@ private struct Said {
 
     func text(_ name: String) throws(Problem) -> String? {
         guard let value = json[name], value != .null else { return nil }
-        guard let text = value.string else { throw Problem.invalid(name, "is a text") }
+        guard let text = value.string else { throw Problem.invalid(name, "must be a string") }
         return text
     }
 
@@ -316,12 +317,12 @@ private struct Said {
     func names(_ name: String) throws(Problem) -> [String]? {
         guard let value = json[name], value != .null else { return nil }
         guard case .array(let elements) = value, elements.count <= 100 else {
-            throw Problem.invalid(name, "is a list of up to 100 names")
+            throw Problem.invalid(name, "must be a list of at most 100 names")
         }
         var names: [String] = []
         for element in elements {
             guard let text = element.string, Access.isName(text) else {
-                throw Problem.invalid(name, "is a list of names, each of which \(nameForm)")
+                throw Problem.invalid(name, "must be a list of names, each of which \(nameForm)")
             }
             if !names.contains(text) { names.append(text) }
         }
@@ -330,26 +331,28 @@ private struct Said {
 
     func password() throws(Problem) -> Sealed? {
         guard let text = try text("password") else { return nil }
-        guard 8...1_024 ~= text.utf8.count else { throw Problem.invalid("password", "has 8 to 1024 bytes") }
+        guard 8...1_024 ~= text.utf8.count else {
+            throw Problem.invalid("password", "must be 8 to 1024 bytes long")
+        }
         return Sealed(Array(text.utf8))
     }
 
-    /// A hash as this program makes it.
+    /// Parses `password_hash`, which must be in Parley's own hash format.
     func hash(maxMemory: Int) throws(Problem) -> PasswordForm? {
         guard let text = try text("password_hash") else { return nil }
         guard let hash = PasswordForm(text) else {
-            throw Problem.invalid("password_hash", "is of the form \(PasswordForm.pattern)")
+            throw Problem.invalid("password_hash", "must have the form \(PasswordForm.pattern)")
         }
         guard hash.memoryBytes <= maxMemory else {
             throw Problem.invalid(
                 "password_hash",
-                "takes \(hash.memoryBytes >> 20) MiB to check; this node's --memory-limit allows "
+                "needs \(hash.memoryBytes >> 20) MiB to verify; this node's --memory-limit allows "
                     + "\(maxMemory >> 20) MiB")
         }
         return hash
     }
 
-    /// Milliseconds; a number alone is one of seconds.
+    /// Returns the TTL in milliseconds. A number without a unit means seconds.
     func ttl(most hours: Int64) throws(Problem) -> Int64? {
         let text: String
         switch json["ttl"] {
@@ -359,18 +362,18 @@ private struct Said {
         default: text = ""
         }
         guard let span = parseSpan(Array(text.utf8)), 1_000...(hours * 3_600_000) ~= span.milliseconds else {
-            throw Problem.invalid("ttl", "is from 1s to \(hours)h, as in 30s, 5m or 12h")
+            throw Problem.invalid("ttl", "must be from 1s to \(hours)h, for example 30s, 5m or 12h")
         }
         return span.milliseconds
     }
 
-    /// The only things that a token is for, as in `kv:app/`.
+    /// Parses the resource prefix that a token is restricted to, such as `kv:app/`.
     func scope() throws(Problem) -> Grant? {
         guard let text = try text("prefix") else { return nil }
         let all = Rights(Right.allCases)
         guard let scope = Grant(all, to: text.hasSuffix("*") || !text.contains(":") ? text : text + "*")
         else {
-            throw Problem.invalid("prefix", "is as in kv:app/")
+            throw Problem.invalid("prefix", "must look like kv:app/")
         }
         return scope
     }
@@ -378,7 +381,7 @@ private struct Said {
     func grants() throws(Problem) -> [Grant] {
         guard case .array(let elements)? = json["grants"] else {
             throw Problem.invalid(
-                "grants", "is a list such as [{\"resource\":\"kv:app/*\",\"actions\":[\"read\"]}]")
+                "grants", "must be a list such as [{\"resource\":\"kv:app/*\",\"actions\":[\"read\"]}]")
         }
         var grants: [Grant] = []
         for (place, element) in elements.enumerated() {
@@ -388,7 +391,7 @@ private struct Said {
     }
 
     private func grant(_ json: JSONValue, _ path: String) throws(Problem) -> Grant {
-        guard case .object(let members) = json else { throw Problem.invalid(path, "is an object") }
+        guard case .object(let members) = json else { throw Problem.invalid(path, "must be an object") }
         let names = ["resource", "actions", "deny"]
         for member in members where !names.contains(member.name) {
             throw Problem.unknownMember(member.name, under: path + ".", among: names)
@@ -396,23 +399,25 @@ private struct Said {
         var isDenial = false
         if let deny = json["deny"] {
             guard case .bool(let flag) = deny else {
-                throw Problem.invalid(path + ".deny", "is true or false")
+                throw Problem.invalid(path + ".deny", "must be true or false")
             }
             isDenial = flag
         }
         var rights: [Right] = []
         guard case .array(let words)? = json["actions"], !words.isEmpty else {
-            throw Problem.invalid(path + ".actions", "is a list of \(Right.words.joined(separator: ", "))")
+            throw Problem.invalid(
+                path + ".actions", "must be a list of \(Right.words.joined(separator: ", "))")
         }
         for word in words {
             guard let right = word.string.flatMap({ Right(.text($0)) }) else {
-                throw Problem.invalid(path + ".actions", "has \(Right.words.joined(separator: ", "))")
+                throw Problem.invalid(
+                    path + ".actions", "may only contain \(Right.words.joined(separator: ", "))")
             }
             rights.append(right)
         }
         guard let resource = json["resource"]?.string,
             let grant = Grant(Rights(rights), to: resource, isDenial: isDenial)
-        else { throw Problem.invalid(path + ".resource", "is as in \(resourceForm)") }
+        else { throw Problem.invalid(path + ".resource", "must look like \(resourceForm)") }
         return grant
     }
 }
@@ -427,31 +432,31 @@ extension JSONWriter {
 }
 
 extension NativeAPI {
-    /// Why somebody may not do something, or why users, roles and tokens stay as they are, as a problem.
+    /// Converts an authorization failure, or a rejected change to users, roles or tokens, to a problem.
     package static func problem(_ refusal: AccessRefusal) -> Problem {
         switch refusal {
         case .denied(let user, let right, let kind, let name):
             let shown = name.isEmpty ? kind.word : "\(kind.word):\(readable(name))"
-            return Problem(.permissionDenied, "'\(user)' has no right to \(right.word) \(shown)")
+            return Problem(.permissionDenied, "'\(user)' has no permission to \(right.word) \(shown)")
                 .with("action", .text(right.word)).with("resource", .text(shown))
         case .unknownPrincipal:
-            return Problem(.unauthenticated, "the token has ended, or its user is gone")
-        case .founded: return Problem(.alreadyExists, "there is an administrator already")
+            return Problem(.unauthenticated, "the token has expired or was revoked, or its user was deleted")
+        case .founded: return Problem(.alreadyExists, "an administrator already exists")
         case .notFounded: return Problem(.noAdministrator)
-        case .userNotFound(let name): return Problem(.userNotFound, "no user is called '\(name)'")
-        case .roleNotFound(let name): return Problem(.roleNotFound, "no role is called '\(name)'")
+        case .userNotFound(let name): return Problem(.userNotFound, "there is no user '\(name)'")
+        case .roleNotFound(let name): return Problem(.roleNotFound, "there is no role '\(name)'")
         case .tokenNotFound(let id):
             return Problem(.tokenNotFound, "there is no token '\(readable(id.utf8))'")
         case .roleInUse(let role, let user):
             return Problem(.roleInUse, "'\(user)' has the role '\(role)'").with("user", .text(user))
-        case .fixedRole: return Problem(.roleInUse, "the role 'admin' stays as it is")
+        case .fixedRole: return Problem(.roleInUse, "the built-in role 'admin' cannot be changed")
         case .lastAdministrator: return Problem(.lastAdministrator)
-        case .tooMany(let most): return Problem(.quotaExceeded, "there are up to \(most) of them")
+        case .tooMany(let most): return Problem(.quotaExceeded, "the limit of \(most) has been reached")
         case .notYet: return Problem(.upgradeUnfinished)
         case .overQuota(let prefix, let most, let used):
             return Problem(
                 .quotaExceeded,
-                "'\(readable(prefix.utf8))' may hold \(most) bytes of keys and values, and has \(used)"
+                "'\(readable(prefix.utf8))' has a quota of \(most) bytes of keys and values, and uses \(used)"
             )
             .with("prefix", .text(prefix)).with("max_bytes", .number(UInt64(most)))
             .with("bytes", .number(UInt64(max(0, used))))

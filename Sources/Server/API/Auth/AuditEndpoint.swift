@@ -1,4 +1,4 @@
-// Requests about the record of who changed what, and who was refused.
+// The route for the audit log, which records changes and rejected requests.
 
 public import HTTP
 import JSON
@@ -6,32 +6,32 @@ public import Primitives
 import Store
 public import WatchProtocol
 
-/// What is asked of a node's record.
+/// A request for a node's audit records.
 public struct AuditPlan: Sendable {
-    /// How much is wanted.
+    /// Whether the records are listed or streamed.
     public enum Form: Sendable {
-        /// So many records that there are.
+        /// List the existing records, up to a maximum count.
         case list(most: Int)
-        /// Those that there are, and each that comes; it ends after so many, or so long.
+        /// Stream existing and new records until the maximum count or the wait time is reached.
         case follow(WatchFormat, most: Int?, wait: Instant.Span?)
     }
 
-    /// Which records.
+    /// The filter for the records.
     public let query: AuditQuery
-    /// How much is wanted.
+    /// Whether the records are listed or streamed.
     public let form: Form
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
 }
 
-/// Which records are asked for.
+/// A filter for audit records.
 public struct AuditQuery: Sendable, Equatable {
-    /// Only those of this user; nil: of everybody.
+    /// Selects this user's records; nil selects all users.
     public var user: String?
-    /// Only those after this one; nil: all that are kept.
+    /// Selects records after this ID; nil selects all retained records.
     public var after: TransitionID?
 
-    /// Makes the query.
+    /// Creates a query.
     public init(user: String? = nil, after: TransitionID? = nil) { (self.user, self.after) = (user, after) }
 }
 
@@ -59,7 +59,8 @@ extension RouteEntry {
 }
 
 extension NativeAPI {
-    /// The records that a node keeps; `isWhole` says that none is missing that was asked for.
+    /// Renders a list of audit records. `isComplete` is false if some of the requested records are no longer
+    /// retained.
     public func render(
         audit records: [AuditRecord], of plan: AuditPlan, isWhole: Bool, context: AnswerContext
     ) -> HTTP.Response {
@@ -78,7 +79,7 @@ extension NativeAPI {
         }
     }
 
-    /// The beginning of a stream of records.
+    /// Returns the response head of an audit stream.
     public func auditStream(
         _ format: WatchFormat, of plan: AuditPlan, context: AnswerContext
     ) -> HTTP.Response {

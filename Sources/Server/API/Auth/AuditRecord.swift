@@ -1,5 +1,4 @@
-// What a node writes down of each request that was to change something, or was refused. Values, passwords and
-// tokens are no part of it.
+// Audit records of mutating and rejected requests. They never contain values, passwords or tokens.
 
 public import HTTP
 import JSON
@@ -7,20 +6,20 @@ public import Primitives
 public import Store
 public import WatchProtocol
 
-/// A request as far as the record tells what it was about.
+/// The parts of a request that the audit log keeps.
 public struct AuditedRequest: Sendable {
-    /// What was to be done.
+    /// The HTTP method.
     public let method: HTTP.Method
-    /// Where it leads; nil: nowhere, or it was refused before that was looked at.
+    /// The matched route; nil if none matched or the request was rejected before routing.
     public let route: RoutePlace?
-    /// Whether it was to change something. To renew what one has is no change.
+    /// Whether the request is mutating. Renewals do not count.
     public let isChange: Bool
     let path: [UInt8]
     let query: [UInt8]
-    /// What its body names.
+    /// The keys and other resources that the request body names.
     let items: [[UInt8]]
 
-    /// What is to be kept of a request that was refused before it was understood.
+    /// Captures a request that was rejected before it was parsed.
     public init(_ request: HTTP.Request) {
         self.init(request.method, nil, isChange: false, request.path, request.query, [])
     }
@@ -33,9 +32,10 @@ public struct AuditedRequest: Sendable {
         (self.path, self.query, self.items) = (path, query, items)
     }
 
-    /// What is to be kept of a request with this plan. No initializer: that would be given copies of both.
+    /// Captures a planned request. This is not an initializer, because an initializer would copy both
+    /// arguments.
     public static func of(_ request: HTTP.Request, _ plan: Plan, on route: RoutePlace?) -> AuditedRequest {
-        // Nearly all that read end here; but messages are taken out by a GET, too.
+        // Almost all reads return here. The exception is an inbox GET, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
         guard let route, !isSafe || route == RouteID.readInbox.place || route == RouteID.streamInbox.place,
             plan.isChange, !route.entry.renews
@@ -47,49 +47,50 @@ public struct AuditedRequest: Sendable {
             route.entry.hasCapture ? [] : plan.items)
     }
 
-    /// How many bytes are kept for it alone.
+    /// The number of bytes that this value retains.
     public var byteCount: Int { path.count + query.count + items.reduce(0) { $0 + $1.count } }
 }
 
-/// A request that was to change something, or was refused.
+/// The audit record of a mutating or rejected request.
 public struct AuditRecord: Sendable {
-    /// What was asked.
+    /// The audited request.
     public let request: AuditedRequest
-    /// Which record it is of this process of the node.
+    /// The record's ID, unique within this node process.
     public var id = TransitionID(process: 0, number: 0)
-    /// When it was answered, as the node takes civil time.
+    /// The node's wall-clock time when it responded.
     public var time = WallTime(milliseconds: 0)
-    /// Who asked; with 401 who he said he was, if there is such a user. Nil: that is not known.
+    /// The authenticated principal, or for a 401 the claimed user if that user exists; nil if unknown.
     public var who: Principal?
-    /// The name in the certificate that the client has shown.
+    /// The name in the client's TLS certificate.
     public var certificate: String?
-    /// From where.
+    /// The client's address.
     public var address = ""
-    /// The answer's status; nil: the client had gone before it.
+    /// The response status; nil if the client disconnected first.
     public var status: Int?
-    /// Why it was refused.
+    /// The error code, if the request was rejected.
     public var problem: ProblemCode?
-    /// By what it can be asked what became of a write.
+    /// The ID for looking up the outcome of a write.
     public var requestID: RequestID?
-    /// So many more were refused to the same address within that second, and have no records of their own.
+    /// The number of further rejections of the same address in the same second, which have no records of
+    /// their own.
     public var more = 0
 
-    /// A record of this request.
+    /// Creates a record for `request`.
     public init(_ request: AuditedRequest) { self.request = request }
 }
 
 extension ProblemCode {
-    /// Whether somebody was refused for who he is, or for how much he asks.
+    /// Whether the code is an authentication, authorization or rate limit failure.
     public var isRefusal: Bool { status == 401 || status == 403 || status == 429 }
 }
 
-// MARK: - What a request is about
+// MARK: - Affected resources
 
 extension Plan {
-    /// So many things are named of a request that changes many.
+    /// The maximum number of resources recorded for one request.
     private static let mostItems = 20
 
-    /// Whether it is to change something, unless it is that of a GET.
+    /// Whether the plan can change state. The caller filters out safe methods first.
     fileprivate var isChange: Bool {
         switch self {
         case .answer, .read: false
@@ -98,7 +99,7 @@ extension Plan {
         }
     }
 
-    /// What its body names.
+    /// The keys and other resources that the request body names.
     fileprivate var items: [[UInt8]] {
         var items: [[UInt8]] = []
         switch self {
@@ -131,7 +132,7 @@ extension Store.Operation {
 }
 
 extension Transaction {
-    /// What it may change, whichever branch is taken.
+    /// Collects the keys and queues that either branch may change.
     fileprivate func name(in items: inout [[UInt8]], most: Int) {
         for step in then + (otherwise ?? []) where items.count < most {
             switch step {
@@ -148,23 +149,23 @@ extension Transaction {
 }
 
 extension Parameter {
-    /// Those that say what a request is about. No value and no secret stands in them.
+    /// The parameters that are recorded. They identify resources and never contain values or secrets.
     fileprivate static let told: [Parameter] = [
         .prefix, .start, .end, .all, .op, .revision, .keep, .enabled, .to, .id, .name, .lease, .owner,
         .candidate, .member, .worker, .ack,
     ]
 }
 
-// MARK: - How it is told
+// MARK: - Rendering
 
 extension NativeAPI {
-    /// A record as a piece of a stream, and as a line of the file.
+    /// Renders a record as a stream item or as a line of the audit file.
     public func line(of record: AuditRecord, _ format: WatchFormat) -> [UInt8] {
         let line = watchLine("request", format) { write(record, to: &$0) }
         return format == .events ? Array("id: \(record.id)\n".utf8) + line : line
     }
 
-    /// Tells in the file that so many records before this line are missing there.
+    /// Renders the audit file line that reports `count` dropped records before it.
     public func lineOfLost(_ count: UInt64, at time: WallTime) -> [UInt8] {
         watchLine("lost", .lines) { json in
             json.field("lost", count)
@@ -198,7 +199,8 @@ extension NativeAPI {
         if record.more > 0 { json.field("more", record.more) }
     }
 
-    /// What the path names, decoded, so that no way to write it hides it; without a route the path itself.
+    /// Returns the resource name in the path, or the whole path if no route matched. The name is
+    /// percent-decoded, so that an unusual encoding cannot hide it from searches.
     private func name(in request: AuditedRequest) -> [UInt8]? {
         guard let entry = request.route?.entry else { return request.path }
         guard entry.hasCapture else { return nil }

@@ -1,29 +1,30 @@
-// By what somebody says who he is.
+// Parsing of client credentials.
 
 package import HTTP
 import JSON
 package import Primitives
 package import Store
 
-/// What a request says of who sends it.
+/// The credentials that a request presents.
 package enum Credentials: Sendable {
-    /// Nothing.
+    /// No credentials.
     case none
-    /// A token, by its id and its secret.
+    /// A bearer token's ID and secret.
     case token(id: String, secret: Sealed)
-    /// A user and his password.
+    /// A user name and password.
     case password(user: String, Sealed)
-    /// Something that can't be read.
+    /// Credentials that cannot be parsed.
     case unreadable
 }
 
-/// A token as clients send it: `parley-`, its id, a dash and its secret.
+/// The text format of a token: `parley-<id>-<secret>`.
 package enum TokenText {
     package static func text(id: String, secret: String) -> String { "parley-\(id)-\(secret)" }
 
     private static let start = Array("parley-".utf8)
 
-    /// Byte by byte, because each request has one: to split a text takes ten times as long.
+    /// Parses bytes directly because this runs for every request, and splitting a `String` is ten times
+    /// slower.
     fileprivate static func read(_ text: ArraySlice<UInt8>) -> Credentials {
         guard text.starts(with: start) else { return .unreadable }
         let rest = text.dropFirst(start.count)
@@ -36,7 +37,7 @@ package enum TokenText {
 }
 
 extension NativeAPI {
-    /// Who a request says that it is from.
+    /// Returns the credentials in the `Authorization` header, or in the body of a login request.
     package func credentials(of request: HTTP.Request, on route: RoutePlace) -> Credentials {
         let found = credentials(inHeadOf: request)
         if case .none = found, route.entry.name == Self.login { return credentials(inLogin: request) }
@@ -51,7 +52,7 @@ extension NativeAPI {
         switch String(decoding: field[..<space], as: UTF8.self).lowercased() {
         case "bearer": return TokenText.read(rest)
         case "basic":
-            // Base 64 as in JSON (RFC 7617, section 2).
+            // Reuse the JSON reader's Base64 decoder (RFC 7617, section 2).
             var reader = try? JSONReader([0x22] + rest + [0x22])
             guard let bytes = try? reader?.base64(), let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
             else {
@@ -74,7 +75,7 @@ extension NativeAPI {
         guard request.body.count > Self.maxAnonymousBody, entry.demand == .nothing || entry.name == Self.login
         else { return }
         throw Problem(
-            .contentTooLarge, "the body of \(entry.pattern) has up to \(Self.maxAnonymousBody) bytes")
+            .contentTooLarge, "the body of \(entry.pattern) must be at most \(Self.maxAnonymousBody) bytes")
     }
 
     /// Whether the route serves this method without credentials. Load balancers check `HEAD /leader`, which
@@ -83,7 +84,7 @@ extension NativeAPI {
         route.entry.demand == .nothing || method == .head && route == RouteID.leader.place
     }
 
-    /// How long the client is prepared to wait, read without the request's body.
+    /// Returns the request's timeout without reading its body.
     package func timeout(of request: HTTP.Request, on route: RoutePlace) -> Instant.Span {
         (try? timeout(Parameters(request.query, of: route.entry))) ?? settings.limits.timeout
     }
@@ -96,12 +97,12 @@ extension NativeAPI {
         return .password(user: user, Sealed(Array(password.utf8)))
     }
 
-    /// How somebody wants to be told why he is refused.
+    /// Returns the response preferences needed to render a rejection.
     package func traits(of request: HTTP.Request) -> RequestTraits {
         var traits = RequestTraits()
         traits.read(from: request)
         traits.readDestination(of: request)
-        // Whether the host is a right one was looked at before.
+        // The host was already validated, so the error can be ignored.
         try? hosts.check(request, traits: &traits)
         return traits
     }

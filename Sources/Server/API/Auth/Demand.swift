@@ -1,33 +1,35 @@
-// What a request needs of whoever sends it: said once, at its line of the route table.
+// The authorization requirement of each route, declared once in the route table.
 
 package import HTTP
 import Primitives
 public import Store
 
-/// The rights that a route asks for before anything is done. What a write does is looked at again where it is
-/// applied, operation by operation.
+/// The permission that a route requires before it is handled. Each operation of a write is authorized again
+/// when it is applied.
 public enum Demand: Sendable, Equatable {
-    /// Where a request names what it is about.
+    /// The part of the request that names the resource.
     public enum Place: Sendable, Equatable {
-        /// In the path; without a name there, or where things of the kind have none, it is about all of them.
+        /// The path. If it has no name, or resources of this kind are unnamed, the request covers the whole
+        /// kind.
         case path
-        /// About none in particular: what may not be seen is left out, and what may not be done refused.
+        /// No specific resource. Unreadable results are filtered out, and forbidden operations are rejected
+        /// individually.
         case some
-        /// In a parameter; without it, it is about all.
+        /// A query parameter. Without it the request covers the whole kind.
         case parameter(Parameter)
-        /// By how the names begin that a parameter says; without it, it is about all.
+        /// The `prefix` parameter. Without it the request covers the whole kind.
         case prefix
-        /// In the path stands a task, which is of a kind.
+        /// The kind of the task whose ID is in the path.
         case task
-        /// Those whom the messages in its body are for.
+        /// The recipients of the messages in the body.
         case recipients
     }
 
-    /// Nothing: it is for everybody.
+    /// The route is public.
     case nothing
-    /// To be known.
+    /// Any authenticated client is allowed.
     case identity
-    /// This right.
+    /// The client needs this permission.
     case right(Right, ThingKind, Place)
 
     static func read(_ kind: ThingKind, _ place: Place = .path) -> Demand { .right(.read, kind, place) }
@@ -49,7 +51,7 @@ public enum Demand: Sendable, Equatable {
 }
 
 extension RouteEntry {
-    /// What it needs, as the interface's description says it: `write kv`, `identity` or `none`.
+    /// The requirement as the OpenAPI document shows it, such as `write kv`, `identity` or `none`.
     public var right: String {
         switch demand {
         case .nothing: "none"
@@ -58,13 +60,14 @@ extension RouteEntry {
         }
     }
 
-    /// Whether it is about users, roles and tokens, which are kept from strangers as soon as there are any.
+    /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
+    /// user exists.
     public var isAboutAccess: Bool { pattern == "/auth" || pattern.hasPrefix("/auth/") }
 }
 
 extension NativeAPI {
-    /// The rights that a request needs, as its route says; nil: it is for everybody. Without any right its
-    /// sender has to be known. The right to a task depends on its kind.
+    /// Returns the permissions that a request needs: nil for a public route, or an empty list if
+    /// authentication is enough. The permission for a task depends on the task's kind.
     package func needs(
         of request: HTTP.Request, _ plan: Plan, on route: RoutePlace, kindOf: (TaskID) -> String?
     ) -> [Need]? {
@@ -81,7 +84,7 @@ extension NativeAPI {
                 return [Need(right, kind)]
             }
             guard kind == .participants else { return [Need(right, kind, .name(name))] }
-            // A step sends messages too, and `*` in the path stands for all nodes.
+            // A step also sends messages, and `*` in the path means all nodes.
             let own = Need(right, kind, inbox(name))
             return [own] + plan.recipients.map { Need(.write, kind, $0) }.filter { $0 != own }
         case .right(let right, let kind, .task):
@@ -99,12 +102,12 @@ extension NativeAPI {
 
     private func inbox(_ name: [UInt8]) -> String { Self.inbox(String(decoding: name, as: UTF8.self)) }
 
-    /// The name of an inbox: that of a node may be said as `node:n1`.
+    /// Returns the canonical inbox name. A node's inbox may also be written as `node:n1`.
     static func inbox(_ name: String) -> String { name.hasPrefix("node:") ? String(name.dropFirst(5)) : name }
 }
 
 extension Plan {
-    /// Everybody whom its messages are for.
+    /// The recipients of the plan's messages.
     fileprivate var recipients: [Reach] {
         let plans: [MessagePlan] =
             switch self {
@@ -114,7 +117,7 @@ extension Plan {
             case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
             default: []
             }
-        // What can't be read is refused for that.
+        // Malformed messages are rejected elsewhere.
         return plans.flatMap { plan in
             plan.to == .all ? [Reach.whole] : plan.names.map { Reach.name(NativeAPI.inbox($0)) }
         }

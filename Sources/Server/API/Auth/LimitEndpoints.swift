@@ -1,4 +1,4 @@
-// Requests about how much somebody may use of each node, and which requests no limit refuses.
+// Routes for rate limits and quotas, and the list of requests that are exempt from rate limits.
 
 import HTTP
 import JSON
@@ -36,8 +36,8 @@ extension RouteEntry {
         ) { reply in .json { $0.field("deleted", reply.given.name) } },
     ]
 
-    /// Whether somebody keeps or gives back by it what he has, looks after the cluster, or asks whether the
-    /// node is well. That is never refused for how much was asked before.
+    /// Whether a request is exempt from rate limits: renewals, releases, cluster and auth administration, and
+    /// health probes.
     static func isUrgent(_ method: HTTP.Method, _ pattern: String, _ demand: Demand) -> Bool {
         let ends = [
             "renew", "heartbeat", "extend", "sync", "hold", "release", "resign", "leave", "ack", "nack",

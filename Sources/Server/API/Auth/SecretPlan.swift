@@ -1,40 +1,40 @@
-// Writes that need a secret. The node that takes the request makes it, and hashes passwords on a thread of
-// its own: what goes into the log is never what a client would show.
+// Writes that involve a secret. The receiving node generates tokens and hashes passwords (on a separate
+// thread), so the log never contains a usable credential.
 
 import HTTP
 package import Store
 
-/// A write for which something secret is made first.
+/// A write that first needs a password hashed or a token generated.
 public struct SecretPlan: Sendable {
-    /// What was made.
+    /// The generated secrets.
     package struct Secrets: Sendable {
-        /// Who asks, if that is known.
+        /// The authenticated caller, if any.
         package var caller: Principal?
-        /// The hash of the password that was chosen.
+        /// The hash of the new password.
         package var password: Sealed?
-        /// The id and the secret of a token, and the digest by which that is recognised.
+        /// The new token's ID and secret, and the digest that is stored to verify it.
         package var token: (id: String, secret: String, digest: Sealed)?
         package init() {}
     }
 
     /// The password that a request sets.
     enum Password {
-        /// It is to be hashed.
+        /// A plaintext password that the node must hash.
         case plain(Sealed)
-        /// The client has hashed it.
+        /// A hash that the client computed.
         case hashed(PasswordForm)
     }
 
-    /// The password to be hashed; nil: none was chosen.
+    /// The password to hash; nil if there is none.
     package private(set) var password: Sealed?
-    /// Whether it stores a hash that costs more to check than the standard one. Anybody can make a node
-    /// check it, so only an administrator may.
+    /// Whether the write stores a hash that is more expensive to verify than the default. Any client can make
+    /// a node verify it, so only an administrator may store one.
     private(set) var importsCostlyHash = false
-    /// Whether it is for a token.
+    /// Whether a token must be generated.
     package let makesToken: Bool
-    /// The wording of the answer.
+    /// The client's response preferences.
     package let traits: RequestTraits
-    /// The write, with what was made.
+    /// Builds the write from the generated secrets.
     package let write: @Sendable (Secrets) throws(Problem) -> WritePlan
 
     init(
@@ -51,7 +51,7 @@ public struct SecretPlan: Sendable {
 }
 
 extension RouteEntry {
-    /// A request that chooses a password, or makes a token.
+    /// Defines a route that sets a password or creates a token.
     static func secret<A: Action>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand, _: A.Type,
         makesToken: Bool,
@@ -62,9 +62,9 @@ extension RouteEntry {
             )
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, demand, Parameter.routing) { api, asked throws(Problem) in
-            // A repeat could not be told the secret; and a hash of what was asked would be kept.
+            // A replayed response could not include the secret, and a hash of the request would be stored.
             guard asked.request.field("idempotency-key") == nil else {
-                throw Problem(.badRequest, "\(method.name) \(pattern) takes no Idempotency-Key")
+                throw Problem(.badRequest, "\(method.name) \(pattern) does not support Idempotency-Key")
                     .with("header", .text("Idempotency-Key"))
             }
             let said = try read(api, asked)

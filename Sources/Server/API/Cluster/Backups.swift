@@ -1,18 +1,18 @@
-// Backups: one file with everything that the cluster holds at one revision, to be fetched from any node.
+// Backups. A backup is one file with the cluster's whole state at one revision, and any node can serve it.
 
 public import HTTP
 import JSON
 public import Primitives
 import Store
 
-/// Names a backup: the last entry of the log that it holds.
+/// Identifies a backup by the last log entry that it includes.
 public struct BackupID: Hashable, Sendable, CustomStringConvertible {
     /// That entry's index.
     public let index: LogIndex
     /// That entry's term.
     public let term: Term
 
-    /// The backup with everything up to this entry.
+    /// Creates the ID of the backup that ends at this entry.
     public init(index: LogIndex, term: Term) { (self.index, self.term) = (index, term) }
 
     init?(_ text: String) {
@@ -21,29 +21,29 @@ public struct BackupID: Hashable, Sendable, CustomStringConvertible {
         self.init(index: LogIndex(index), term: Term(term))
     }
 
-    /// As in URLs.
+    /// The ID as it appears in URLs.
     public var description: String { "\(index)-\(term)" }
 }
 
-/// What is asked about backups.
+/// A backup request.
 public enum BackupQuery: Sendable, Equatable {
-    /// Which ones this node has.
+    /// List this node's backups.
     case list
-    /// A new one, unless the newest one holds everything.
+    /// Create a backup, unless the newest one is up to date.
     case make
-    /// The bytes of one; without a name, of one that holds everything.
+    /// Download a backup; a nil ID means an up-to-date one.
     case fetch(BackupID?, BackupPart?)
 }
 
-/// The bytes of a backup that are wanted (RFC 9110, section 14).
+/// The requested byte range of a backup (RFC 9110, section 14).
 public struct BackupPart: Sendable, Equatable {
     let first: UInt64
-    /// Nil: to the end.
+    /// Nil means the end of the file.
     let last: UInt64?
-    /// What the backup has to be for the rest to make sense, as its `ETag` says.
+    /// The `If-Range` value, which must match the backup's `ETag` for the range to apply.
     let condition: String?
 
-    /// Nil for what is no such range: then the whole is sent, as without one.
+    /// Returns nil if the `Range` header is missing or unsupported; the whole file is then sent.
     init?(_ request: HTTP.Request) {
         guard let field = request.fieldText("range"), field.hasPrefix("bytes=") else { return nil }
         let ends = field.dropFirst(6).split(separator: "-", omittingEmptySubsequences: false)
@@ -54,9 +54,9 @@ public struct BackupPart: Sendable, Equatable {
     }
 }
 
-/// What a node knows of a backup.
+/// A backup's metadata.
 public struct BackupNote: Sendable {
-    /// Its name.
+    /// The backup's ID.
     public let id: BackupID
     let bytes: Int
     let revision: Revision
@@ -64,7 +64,7 @@ public struct BackupNote: Sendable {
     /// The CRC-32C of the file; nil if it was not read.
     let checksum: UInt32?
 
-    /// Makes the note.
+    /// Creates the metadata.
     public init(id: BackupID, bytes: Int, revision: Revision, time: WallTime, checksum: UInt32?) {
         (self.id, self.bytes, self.revision) = (id, bytes, revision)
         (self.time, self.checksum) = (time, checksum)
@@ -88,10 +88,11 @@ extension RouteEntry {
         backup("listSnapshots", .get, "/snapshots", .read(.cluster)) { _ in .list },
         backup("makeSnapshot", .post, "/snapshots", .admin(.cluster)) { _ in .make },
         backup("getSnapshot", .get, "/snapshots/{id}", .admin(.cluster)) { asked throws(Problem) in
-            let name = try asked.name("snapshot's name")
+            let name = try asked.name("snapshot name")
             let id = BackupID(name)
             guard id != nil || name == "latest" else {
-                throw Problem(.snapshotNotFound, "a snapshot is named latest, or as GET /snapshots tells")
+                throw Problem(
+                    .snapshotNotFound, "the snapshot name must be latest, or an id from GET /snapshots")
             }
             return .fetch(id, BackupPart(asked.request))
         },
@@ -103,12 +104,12 @@ extension RouteEntry {
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, demand, Parameter.freshness) { api, asked throws(Problem) in
             let query = try query(asked)
-            // What a file holds does not change.
+            // An existing backup is immutable, so reading it needs no linearizable read.
             let isNew = query == .make || asked.capture.elementsEqual("latest".utf8)
             var freshness = try api.freshness(
                 asked.parameters,
                 unlessSaid: isNew ? .linearizable : .stale(maxLag: nil, orLinearizable: false))
-            // To write a large one takes a while.
+            // Writing a large backup takes a while.
             if asked.parameters[.timeout] == nil { freshness.timeout = api.settings.limits.maximumTimeout }
             return .local(
                 LocalPlan(
@@ -118,7 +119,7 @@ extension RouteEntry {
 }
 
 extension NativeAPI {
-    /// The backups that this node has.
+    /// Renders the list of this node's backups.
     public func render(
         backups: [BackupNote], traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -136,7 +137,7 @@ extension NativeAPI {
         }
     }
 
-    /// A backup was made.
+    /// Renders the response to creating a backup.
     public func render(
         made backup: BackupNote, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -149,8 +150,8 @@ extension NativeAPI {
         return response
     }
 
-    /// The head of an answer with the bytes of a backup, and which of them follow; none if there are none
-    /// where the client wants some.
+    /// Returns the response head of a backup download and the byte range to send. The range is empty if the
+    /// requested one is unsatisfiable.
     public func head(
         of backup: BackupNote, _ part: BackupPart?, traits: RequestTraits, context: AnswerContext
     ) -> (response: HTTP.Response, bytes: Range<Int>) {

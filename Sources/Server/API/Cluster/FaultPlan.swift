@@ -1,62 +1,62 @@
-// Faults, as they are asked for and as they are told: nodes have their names here.
+// Fault injection requests and status, with nodes identified by name.
 
 public import FaultInjection
 public import Primitives
 
-/// Something that is to be done about faults.
+/// A fault injection request.
 public struct FaultPlan: Sendable {
-    /// What is to be done.
+    /// The operations on faults.
     public enum Action: Sendable, Equatable {
-        /// Tell which faults act.
+        /// List the active faults.
         case list
-        /// Begin a fault on a link; `*` is every node, and no seed means any.
+        /// Inject a link fault. `*` means every node. Without a seed, the node picks one.
         case link(from: String, to: String, LinkEffect, hasSeed: Bool, ttl: Instant.Span)
-        /// Separate groups of nodes. Nodes that are named nowhere are one more group.
+        /// Partition the nodes into groups. Unlisted nodes form one more group.
         case groups([[String]], bridge: [String], ttl: Instant.Span)
-        /// Cut one direction.
+        /// Block traffic in one direction.
         case oneWay(from: [String], to: [String], ttl: Instant.Span)
-        /// Have a node stand still.
+        /// Pause a node.
         case pause(String, Instant.Span)
-        /// Have whatever a node writes to its log take so much longer.
+        /// Add latency to a node's log writes.
         case slowDisk(String, Instant.Span, ttl: Instant.Span)
-        /// End the fault with this id, or all of them.
+        /// Remove the fault with this ID, or all faults if it is nil.
         case heal(String?)
     }
 
-    /// What is to be done.
+    /// The requested operation.
     public let action: Action
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
 }
 
-/// The faults that act on a node, and how far the other nodes were told.
+/// A node's active faults, and which nodes applied a change to them.
 public struct FaultStatus: Sendable {
-    /// A fault.
+    /// An active fault.
     public struct Item: Sendable {
-        /// What can be wrong on purpose.
+        /// The kinds of injected fault.
         public enum Kind: Sendable {
-            /// Messages from one node to another suffer; `*` is every node.
+            /// Messages from one node to another are disturbed. `*` means every node.
             case link(from: String, to: String, LinkEffect)
-            /// Nodes reach each other only within a group; those of the bridge are in all of them.
+            /// Nodes can only reach their own group. Bridge nodes belong to every group.
             case groups([[String]], bridge: [String])
-            /// These don't reach those.
+            /// The `from` nodes cannot reach the `to` nodes.
             case oneWay(from: [String], to: [String])
-            /// A node stands still.
+            /// A node is paused.
             case pause(String)
-            /// Whatever a node writes to its log takes so much longer.
+            /// A node's log writes are delayed by this much.
             case slowDisk(String, Instant.Span)
         }
 
         package var id: String
         package var kind: Kind
-        /// When it heals by itself, by this node's clock.
+        /// The expiry time, by this node's clock.
         public var expires: WallTime
-        /// How long that is from now.
+        /// The time until the fault expires.
         public var left: Instant.Span
-        /// What it has done on this node.
+        /// How often the fault took effect on this node.
         public var hits: FaultHits
 
-        /// Makes it of these parts.
+        /// Creates an item.
         public init(id: String, kind: Kind, expires: WallTime, left: Instant.Span, hits: FaultHits) {
             self.id = id
             self.kind = kind
@@ -66,22 +66,22 @@ public struct FaultStatus: Sendable {
         }
     }
 
-    /// The faults that act, in the order in which they came.
+    /// The active faults, oldest first.
     public var items: [Item]
-    /// What all faults have done on this node, those that are gone among them.
+    /// The totals for all faults on this node, including removed ones.
     public var total: FaultHits
-    /// After a change: the nodes that have made it.
+    /// After a change, the nodes that applied it.
     public var appliedOn: [String] = []
-    /// After a change: the nodes that did not answer. They have perhaps made it.
+    /// After a change, the nodes that did not respond. They may have applied it.
     public var unreachable: [String] = []
-    /// After a change: the nodes that refused it, as those do that were started without `--enable-faults`.
+    /// After a change, the nodes that rejected it, for example because they run without `--enable-faults`.
     public var refused: [String] = []
-    /// Whether a fault was added, not put in the place of another one.
+    /// Whether the fault is new rather than a replacement.
     public var isNew = false
-    /// The ids of the faults that were ended.
+    /// The IDs of the removed faults.
     public var healed: [String] = []
 
-    /// Makes it of these faults.
+    /// Creates a status with these faults.
     public init(items: [Item], total: FaultHits) {
         self.items = items
         self.total = total

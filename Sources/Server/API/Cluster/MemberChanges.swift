@@ -1,11 +1,11 @@
-// Requests that change who belongs to the cluster.
+// Routes that change the cluster's membership.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-/// What a member may be asked to be.
+/// The roles that a request can assign to a member.
 private enum AskedRole: UInt8, WordValue {
     case voter = 1
     case learner = 2
@@ -13,10 +13,10 @@ private enum AskedRole: UInt8, WordValue {
     var part: MemberPart { self == .voter ? .voter : .learner }
 }
 
-/// What a request says of one member.
+/// The request fields that describe one member.
 private struct AskedMember: Fielded {
     var name = "", url: String?, role: AskedRole?, replaces: String?
-    /// Whether the request makes the member.
+    /// Whether the request adds the member.
     var isNew = false
 
     mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
@@ -28,13 +28,13 @@ private struct AskedMember: Fielded {
 
     func wish(_ presence: MemberWish.Presence) throws(Problem) -> MemberWish {
         guard ClusterMember.isName(name) else {
-            throw Problem.invalid("name", "has 1 to 64 letters, digits, '-', '_' and '.'")
+            throw Problem.invalid("name", "must consist of 1 to 64 letters, digits, '-', '_' and '.'")
         }
         var wish = MemberWish { ($0.name, $0.presence, $0.part) = (name, presence, role?.part) }
         guard let url else { return wish }
         wish.url = ClusterMember.normalised(url: url)
         guard wish.url != nil else {
-            throw Problem.invalid("peer_url", "is of the form http://host:port")
+            throw Problem.invalid("peer_url", "must have the form http://host:port")
         }
         return wish
     }
@@ -45,7 +45,8 @@ extension RouteEntry {
         change("addMember", .post, "/members") { api, asked throws(Problem) in
             let member = try read(AskedMember { $0.isNew = true }, asked, api)
             guard member.url != nil else {
-                throw Problem.invalid("peer_url", "is where the other nodes reach the new one")
+                throw Problem.invalid(
+                    "peer_url", "is required: the URL at which the other nodes reach the new one")
             }
             let wish = try member.wish(.new)
             guard let old = member.replaces else { return ChangeMembers { $0.wishes = [wish] } }
@@ -114,7 +115,7 @@ extension RouteEntry {
         return member
     }
 
-    /// The whole list, as in `{"members": [{"name": "n1"}, …], "dry_run": true}`.
+    /// Parses a complete member list, such as `{"members": [{"name": "n1"}, …], "dry_run": true}`.
     private static func readAll(
         _ asked: Asked, _ api: NativeAPI
     ) throws(Problem) -> (ChangeMembers, isDryRun: Bool) {
@@ -122,13 +123,13 @@ extension RouteEntry {
         var (change, isDryRun) = (ChangeMembers { $0.isWhole = true }, try asked.parameters.flag(.dryRun))
         let json: JSONValue
         do { json = try JSONValue(parsing: asked.request.body) } catch { throw Problem(reading: error) }
-        guard case .object(let said) = json else { throw Problem.invalid("members", "is needed") }
+        guard case .object(let said) = json else { throw Problem.invalid("members", "is required") }
         for member in said {
             switch (member.name, member.value) {
             case ("members", .array(let items)):
                 for item in items { change.wishes.append(try wish(item)) }
             case ("dry_run", .bool(let flag)): isDryRun = flag
-            case ("members", _), ("dry_run", _): throw Problem.invalid(member.name, "is of another kind")
+            case ("members", _), ("dry_run", _): throw Problem.invalid(member.name, "has the wrong type")
             default: throw Problem.unknownMember(member.name, among: ["members", "dry_run"])
             }
         }
@@ -136,7 +137,7 @@ extension RouteEntry {
     }
 
     private static func wish(_ json: JSONValue) throws(Problem) -> MemberWish {
-        guard case .object(let said) = json else { throw Problem.invalid("members", "holds objects") }
+        guard case .object(let said) = json else { throw Problem.invalid("members", "must contain objects") }
         var member = AskedMember()
         for field in said {
             switch (field.name, field.value) {
@@ -144,15 +145,16 @@ extension RouteEntry {
             case ("peer_url", .string(let text)): member.url = text
             case ("role", .string(let text)):
                 member.role = AskedRole(.text(text))
-                if member.role == nil { throw Problem.invalid("role", "is voter or learner") }
-            case ("name", _), ("peer_url", _), ("role", _): throw Problem.invalid(field.name, "is a text")
+                if member.role == nil { throw Problem.invalid("role", "must be voter or learner") }
+            case ("name", _), ("peer_url", _), ("role", _):
+                throw Problem.invalid(field.name, "must be a string")
             default: throw Problem.unknownMember(field.name, among: ["name", "peer_url", "role"])
             }
         }
         return try member.wish(.either)
     }
 
-    /// Renders the members that the request was about, and how far the change is.
+    /// Renders the affected members and the progress of the change.
     fileprivate static func form(of change: ChangeMembers, status: MembershipStatus?) -> ActionForm {
         ActionForm { api, result, plan, context in
             guard let list = result as? ClusterMembers else { return nil }
@@ -195,7 +197,7 @@ extension RouteEntry {
         json.field("wanted", member.part.wanted)
     }
 
-    // MARK: What would come of it
+    // MARK: Dry runs
 
     private static func planned(_ change: ChangeMembers) -> Question {
         .found { keyspace, _ in
@@ -217,7 +219,7 @@ extension RouteEntry {
                 json.field("demote", names { $0.part == .learner && part($0) == .voter })
                 json.field("voters", names { after.contains($0.id) })
                 json.field("quorum", after.count / 2 + 1)
-                // On the way majorities of the old and of the new voters are needed.
+                // Joint consensus needs a majority of both the old and the new voters.
                 json.field("may_fail_meanwhile", min((before.count - 1) / 2, (after.count - 1) / 2))
                 json.field("may_fail_then", (after.count - 1) / 2)
             }
@@ -238,7 +240,7 @@ extension WritePlan {
 }
 
 extension MemberPart {
-    /// As people are told it.
+    /// The target role as responses show it.
     package var wanted: String {
         switch self {
         case .voter: "voter"
@@ -249,23 +251,23 @@ extension MemberPart {
 }
 
 extension NativeAPI {
-    /// Why the members stay as they are, as a problem.
+    /// Converts a rejected membership change to a problem.
     static func problem(_ refusal: MemberRefusal) -> Problem {
         switch refusal {
         case .notFound(let name):
-            Problem(.memberNotFound, "no member is called '\(name)', and a new one needs a peer_url")
+            Problem(.memberNotFound, "there is no member '\(name)', and a new one needs a peer_url")
                 .with("member", .text(name))
         case .exists(let name):
-            Problem(.alreadyExists, "a member is called '\(name)' already").with("member", .text(name))
+            Problem(.alreadyExists, "a member named '\(name)' already exists").with("member", .text(name))
         case .sameURL(let url, let name):
-            Problem(.alreadyExists, "'\(name)' has the URL \(url) already").with("member", .text(name))
-        case .noVoter: Problem(.unsafeMembership, "nobody would be left to decide")
-        case .tooMany: Problem(.quotaExceeded, "a cluster has up to 1000 members")
+            Problem(.alreadyExists, "'\(name)' already has the URL \(url)").with("member", .text(name))
+        case .noVoter: Problem(.unsafeMembership, "the change would leave no voters")
+        case .tooMany: Problem(.quotaExceeded, "a cluster can have at most 1000 members")
         case .notYet:
             Problem(
                 .unsafeMembership,
-                "members can be changed once all nodes have been up together with this release: GET /cluster "
-                    + "says in level_waits_for who is missing")
+                "membership cannot change until all nodes have run this release at the same time; "
+                    + "level_waits_for in GET /cluster lists the missing nodes")
         }
     }
 }

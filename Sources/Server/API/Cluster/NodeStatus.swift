@@ -1,36 +1,35 @@
-// What a node knows of itself and of the cluster, as plain values that its owner fills in for a
-// ``LocalPlan``.
+// A node's view of itself and the cluster, as plain values that the runtime fills in for a ``LocalPlan``.
 
 public import Clocks
 public import Links
 public import Primitives
 
-/// What a node knows at one moment.
+/// A point-in-time snapshot of a node's status.
 public struct NodeStatus: Sendable {
-    /// A node's part in Raft.
+    /// A node's Raft role.
     public enum Role: String, Sendable { case leader, follower, candidate, learner }
 
-    /// This node's number.
+    /// This node's ID.
     public var id = NodeID.zero
     /// The cluster's identifier.
     public var clusterID = ClusterID.zero
-    /// The identity of the history; nil until the cluster has agreed on one.
+    /// The history ID; nil until the cluster has agreed on one.
     public var historyID: HistoryID?
-    /// Which forms all members can read.
+    /// The format level that all members support.
     public var level = FormatLevel.first
-    /// The members for which the newest level that this node knows still waits.
+    /// The members that prevent an upgrade to the newest format level that this node supports.
     public var holdingLevelBack: [String] = []
-    /// This node's part.
+    /// This node's Raft role.
     public var role = Role.follower
-    /// Its term.
+    /// The current term.
     public var term = Term.zero
-    /// The name of the node that it voted for in this term.
+    /// The name of the node that this node voted for in the current term.
     public var votedFor: String?
-    /// Who leads.
+    /// The current leader, if known.
     public var leader: AnswerContext.Leader?
     /// Why this node has no quorum; nil if it has one.
     public var quorumFailure: String?
-    /// Since when, as this node saw it.
+    /// The time at which this node learned of the current leader.
     public var leaderSince: WallTime?
     /// How long the process has run.
     public var uptime = Instant.Span.zero
@@ -46,25 +45,25 @@ public struct NodeStatus: Sendable {
     public var durableIndex = LogIndex.zero
     /// The last entry covered by a durable checkpoint.
     public var checkpointIndex = LogIndex.zero
-    /// The store's revision.
+    /// The store's current revision.
     public var revision = Revision(1)
     /// The oldest revision that can be read.
     public var compactRevision = Revision.zero
-    /// How many keys there are.
+    /// The number of keys.
     public var keyCount = 0
-    /// The bytes of keys and values.
+    /// The total size of keys and values, in bytes.
     public var logicalBytes = 0
-    /// The bytes of the log on disk.
+    /// The size of the log on disk, in bytes.
     public var logBytes = 0
-    /// The memory in use, in bytes, without what the kernel can take back.
+    /// The memory in use, in bytes, excluding memory that the kernel can reclaim.
     public var memoryBytes = 0
-    /// The memory that the node may have, in bytes.
+    /// The node's memory limit, in bytes.
     public var memoryLimit = 0
-    /// Since when this node knew that it was current.
+    /// The time since this node last knew that it was up to date.
     public var lag = Instant.Span.zero
-    /// Whether the disk has too little room for writes.
+    /// Whether the disk has too little free space for writes.
     public var isShortOfSpace = false
-    /// What an operator should know although it fails no check.
+    /// Warnings for the operator that do not fail a check.
     public var notes: [String] = []
     /// Whether the node is stopping.
     public var isShuttingDown = false
@@ -74,99 +73,98 @@ public struct NodeStatus: Sendable {
     public var electionTimeoutLeast = Instant.Span.zero
     /// The longest election timeout.
     public var electionTimeoutMost = Instant.Span.zero
-    /// How long until Raft's next deadline.
+    /// The time until Raft's next deadline.
     public var deadlineIn: Instant.Span?
-    /// The member that leadership is being moved to.
+    /// The target of a leadership transfer in progress.
     public var transferTarget: String?
     /// The names of the voters.
     public var voters: [String] = []
-    /// During a joint change the names of the voters that are being left.
+    /// During joint consensus, the names of the voters in the old configuration.
     public var outgoingVoters: [String] = []
     /// The names of the learners.
     public var learners: [String] = []
-    /// All members, this node among them, in the order of their numbers.
+    /// All members, including this node, sorted by ID.
     public var members: [Member] = []
-    /// The connections to the other nodes, in the order of their names.
+    /// The links to the other nodes, sorted by name.
     public var links: [Peer] = []
-    /// How many messages wait in the inbox asked for, or in this node's own.
+    /// The number of messages in the requested inbox, or in this node's own.
     public var inboxDepth = 0
-    /// The messages of the inbox that was asked for.
+    /// The messages in the requested inbox.
     public var inboxItems: [InboxItem] = []
-    /// Which node keeps the inbox and the state of the participant that was asked for.
+    /// The node that hosts the requested participant's inbox and state.
     public var whereabouts = Whereabouts.here
-    /// What the participant shows that was asked for, nil for nothing.
+    /// The requested participant's published state, if any.
     public var participantState: ParticipantState?
-    /// Why it is not known what the participant showed at the time that was asked for.
+    /// The reason why the participant's state at the requested time is unknown.
     public var pastGap: PastGap?
-    /// What became of the step that was asked for.
+    /// The result of the requested step.
     public var step: Result<StepOutcome, StepObstacle>?
-    /// The global snapshot that was asked for.
+    /// The requested global snapshot.
     public var snapshot: GlobalSnapshot?
-    /// How many messages an acknowledgement took out.
+    /// The number of messages that an acknowledgement removed.
     public var acknowledgedCount = 0
-    /// Changes of role, oldest first.
+    /// Raft role changes, oldest first.
     public var transitions: [TransitionRecord] = []
-    /// Entries of the log that were asked for, in their order.
+    /// The requested log entries, in index order.
     public var logEntries: [LogEntry] = []
-    /// The checks of all probes, in the order in which they are to be told.
+    /// The checks of all probes, in display order.
     public var checks: [Check] = []
-    /// The metrics in the form asked for.
+    /// The metrics, encoded in the requested format.
     public var metrics: [UInt8] = []
-    /// What the clocks show, if that was asked for.
+    /// The clock readings, if requested.
     public var clock: ClockStatus?
-    /// What the node thinks of the others, if that was asked for.
+    /// The gossip state, if requested.
     public var gossip: GossipStatus?
-    /// The faults that act here; nil unless they were enabled.
+    /// The active faults; nil unless fault injection is enabled.
     public var faults: FaultStatus?
 
-    /// A node that knows nothing yet.
+    /// Creates an empty status.
     public init() {}
 }
 
 extension NodeStatus {
     /// One member of the cluster, as this node sees it.
     public struct Member: Sendable {
-        /// Its part in the configuration.
+        /// A member's role in the Raft configuration.
         public enum Role: String, Sendable { case voter, learner }
-        /// Whether it is there.
+        /// A member's liveness.
         public enum Alive: String, Sendable { case alive, suspect, dead }
-        /// Whether the cluster can count on it.
+        /// A member's health, combining liveness and replication lag.
         public enum Health: String, Sendable { case ok, behind, suspect, dead }
 
         package var name: String
-        /// Its number.
+        /// The member's ID.
         public var id: NodeID
-        /// Its part in the configuration.
+        /// The member's role in the Raft configuration.
         public var role = Role.voter
-        /// Its part once the members are those that were agreed upon, if that is another one: `voter`,
-        /// `learner` or `gone`.
+        /// The member's target role while a membership change is pending: `voter`, `learner` or `gone`.
         public var wanted: String?
-        /// Its part in Raft, as far as known.
+        /// The member's Raft role, as far as this node knows.
         public var state = NodeStatus.Role.follower
-        /// Where clients reach it.
+        /// The member's client URL.
         public var url: String
-        /// Where peers reach it.
+        /// The member's peer URL.
         public var peerURL: String
-        /// On the leader: the last entry known to be on its disk.
+        /// On the leader, the last entry known to be on the member's disk.
         public var matchIndex: LogIndex?
-        /// On the leader: the next entry to be sent to it.
+        /// On the leader, the next entry to send to the member.
         public var nextIndex: LogIndex?
-        /// How many entries it is behind.
+        /// The replication lag, in entries.
         public var lagEntries: UInt64?
-        /// How old its state may be.
+        /// An upper bound on the staleness of the member's state.
         public var lag: Instant.Span?
-        /// The time for a message and its answer.
+        /// The round-trip time.
         public var roundTrip: Instant.Span?
-        /// The time since it was last heard.
+        /// The time since the last message from the member.
         public var lastContact: Instant.Span?
-        /// The version of its program.
+        /// The member's software version.
         public var version: String?
-        /// Whether it is there.
+        /// The member's liveness.
         public var alive = Alive.alive
-        /// Whether it lacks what was committed a while ago, or has no vote.
+        /// Whether the member lacks entries that were committed a while ago, or cannot vote.
         public var isBehind = false
 
-        /// Whether the cluster can count on it.
+        /// The member's health, combining liveness and replication lag.
         public var health: Health {
             switch alive {
             case .alive: isBehind ? .behind : .ok
@@ -175,7 +173,7 @@ extension NodeStatus {
             }
         }
 
-        /// Makes a member with what is always known.
+        /// Creates a member from its required fields.
         public init(name: String, id: NodeID, url: String, peerURL: String) {
             self.name = name
             self.id = id
@@ -188,33 +186,33 @@ extension NodeStatus {
     public struct Peer: Sendable {
         /// The other node's name.
         public var name: String
-        /// Whether messages get through, as in `up` or `down`.
+        /// The link state, such as `up` or `down`.
         public var state: String
-        /// The time for a message and its answer.
+        /// The round-trip time.
         public var roundTrip: Instant.Span?
         /// Messages handed to the transport.
         public var sent: UInt64 = 0
-        /// Messages that came.
+        /// Messages received.
         public var received: UInt64 = 0
-        /// Messages that are certain not to have arrived.
+        /// Messages known not to have arrived.
         public var failed: UInt64 = 0
         /// Messages that were not sent because the queue was full.
         public var dropped: UInt64 = 0
-        /// Messages that wait to be sent.
+        /// Messages waiting to be sent.
         public var queued = 0
-        /// What went over datagrams, rung by rung.
+        /// The statistics of the datagram link.
         public var ladder: Ladder?
 
-        /// The ladder of links over datagrams.
+        /// The statistics of a datagram link.
         public struct Ladder: Sendable {
-            /// Whether the other node's process has answered this one.
+            /// Whether the peer's current process has responded to this one.
             public var isConnected: Bool
-            /// The time for a message and its acknowledgement.
+            /// The time from sending a message to its acknowledgement.
             public var roundTrip: Instant.Span?
-            /// What happened.
+            /// The counters for each delivery guarantee.
             public var counters: LinkCounters
 
-            /// Makes a view of these parts.
+            /// Creates the statistics.
             public init(isConnected: Bool, roundTrip: Instant.Span?, counters: LinkCounters) {
                 self.isConnected = isConnected
                 self.roundTrip = roundTrip
@@ -222,29 +220,29 @@ extension NodeStatus {
             }
         }
 
-        /// Makes a link that has carried nothing.
+        /// Creates a link with zeroed counters.
         public init(name: String, state: String) {
             self.name = name
             self.state = state
         }
     }
 
-    /// An entry of the log.
+    /// A summary of a log entry.
     public struct LogEntry: Sendable {
-        /// Its place.
+        /// The entry's index.
         public var index: LogIndex
-        /// Its term.
+        /// The entry's term.
         public var term: Term
-        /// What it is for, as in `command` or `noop`.
+        /// The entry's kind, such as `command` or `noop`.
         public var kind: String
-        /// The size of its content, in bytes.
+        /// The payload size, in bytes.
         public var size: Int
-        /// Its content in words, if it could be decoded.
+        /// A description of the payload, if it could be decoded.
         public var summary: String?
-        /// The client's request, if one asked for it.
+        /// The ID of the client request that proposed the entry, if any.
         public var requestID: RequestID?
 
-        /// Makes an entry.
+        /// Creates an entry.
         public init(
             index: LogIndex, term: Term, kind: String, size: Int, summary: String? = nil,
             requestID: RequestID? = nil
@@ -258,30 +256,30 @@ extension NodeStatus {
         }
     }
 
-    /// A message that arrived.
+    /// A message in an inbox.
     public struct InboxItem: Sendable {
         /// The message's identifier.
         public var id: String
-        /// Who sent it.
+        /// The sender's name.
         public var from: String
-        /// Its channel.
+        /// The message's channel.
         public var channel: String
-        /// What it says.
+        /// The payload.
         public var body: [UInt8]
-        /// When it arrived.
+        /// The arrival time.
         public var time: WallTime
-        /// The sender's trace, if it told one.
+        /// The sender's trace context, if any.
         public var trace: TraceContext?
-        /// The times of its sending, as far as they are known.
+        /// The sender's logical timestamps, where known.
         public var stamp: Stamp
-        /// The place of a logged message in the order of all; nil for others.
+        /// A logged message's position in the total order; nil for other messages.
         public var order: UInt64?
-        /// How often it was shown by now, as far as the inbox's node knows.
+        /// The number of deliveries so far, as far as the inbox's node knows.
         public var attempt = 1
-        /// Whether it came again while it was there.
+        /// Whether a duplicate arrived while the message was in the inbox.
         public var isDuplicate = false
 
-        /// Makes an item.
+        /// Creates an item.
         public init(
             id: String, from: String, channel: String, body: [UInt8], time: WallTime,
             trace: TraceContext? = nil, stamp: Stamp = Stamp(), order: UInt64? = nil
@@ -297,18 +295,18 @@ extension NodeStatus {
         }
     }
 
-    /// One thing that has to be right.
+    /// One health check.
     public struct Check: Sendable {
-        /// Its name, as in `raft`.
+        /// The check's name, such as `raft`.
         public var name: String
-        /// The probes that it counts for.
+        /// The probes that include this check.
         public var probes: [ProbeQuery.Kind]
-        /// Whether it is right.
+        /// Whether the check passes.
         public var isPassing: Bool
-        /// Why not.
+        /// The reason for a failure.
         public var reason: String
 
-        /// Makes a check.
+        /// Creates a check.
         public init(name: String, probes: [ProbeQuery.Kind], isPassing: Bool, reason: String = "") {
             self.name = name
             self.probes = probes
@@ -318,47 +316,46 @@ extension NodeStatus {
     }
 }
 
-/// How a ``TransferPlan`` ended.
+/// The result of a ``TransferPlan``.
 public enum TransferOutcome: Sendable, Equatable {
-    /// `to` leads and has committed in the term.
+    /// `to` is the leader and has committed an entry in `term`.
     case transferred(from: String, to: String, term: Term)
     /// No member has that name.
     case unknownMember(String)
-    /// The member can't lead now, and why.
+    /// The member cannot become the leader now, for the given reason.
     case refused(String)
-    /// The time ran out; leadership may move yet.
+    /// The transfer timed out, but may still complete.
     case timedOut
 }
 
-/// What a node's clocks show.
+/// The readings of a node's clocks.
 public struct ClockStatus: Sendable {
-    /// The machine's clock.
+    /// The machine's wall clock.
     public var wall: WallTime
     /// The machine's monotonic clock.
     public var monotonic: Instant
-    /// How far the machine's clock can be from true time, as the kernel knows it from whoever disciplines it
-    /// (NTP, RFC 5905); nil if nobody does.
+    /// The kernel's bound on the wall clock's error (NTP, RFC 5905); nil if the clock is not synchronized.
     public var errorBound: Instant.Span?
-    /// The logical clocks, after whatever was asked for.
+    /// The logical clocks after the requested operation.
     public var stamp: Stamp
-    /// Why they were not set.
+    /// The reason why the logical clocks were not updated.
     public var refusal: ClockError?
-    /// What each node knows of the others' clocks, this node first; who has said nothing yet is not there.
+    /// Each node's clock offset estimates, this node first. Nodes that have not reported yet are omitted.
     public var rows: [Row] = []
-    /// What most of the nodes' clocks agree on.
+    /// The time interval on which a majority of the nodes' clocks agree.
     public var agreement: ClockAgreement?
-    /// What the node adds to the machine's clock because it is wrong, in microseconds; 0 if it is not.
+    /// The correction that the node adds to a wrong machine clock, in microseconds; otherwise 0.
     public var correction: Int64 = 0
 
-    /// What one node knows of the others' clocks.
+    /// One node's estimates of the other nodes' clock offsets.
     public struct Row: Sendable {
         package var name: String
-        /// How far each other clock is ahead of its own, and how far that can be wrong, in microseconds.
+        /// How far each other clock is ahead of this node's, and the error bound, in microseconds.
         public var offsets: [(name: String, estimate: Int64, error: Int64)]
-        /// How long ago it said so.
+        /// The age of the report.
         public var age: Instant.Span
 
-        /// Makes a row.
+        /// Creates a row.
         public init(name: String, offsets: [(name: String, estimate: Int64, error: Int64)], age: Instant.Span)
         {
             self.name = name
@@ -367,7 +364,7 @@ public struct ClockStatus: Sendable {
         }
     }
 
-    /// Makes it of the node's own clocks.
+    /// Creates a status from the node's own clocks.
     public init(wall: WallTime, monotonic: Instant, errorBound: Instant.Span?, stamp: Stamp) {
         self.wall = wall
         self.monotonic = monotonic

@@ -1,4 +1,4 @@
-// Questions about clocks.
+// Parsing of clock requests.
 
 public import Clocks
 public import HTTP
@@ -6,7 +6,6 @@ import JSON
 import Primitives
 
 extension NativeAPI {
-    /// What is asked of the node's clocks.
     func clockQuestion(_ route: RouteID, _ asked: Asked) throws(Problem) -> ClockQuestion {
         switch route {
         case .clock: return .read
@@ -22,13 +21,13 @@ extension NativeAPI {
                 try reader.finish()
             } catch { throw Problem(reading: error) }
             return .observe(try fields.stamp(named: nil))
-        default: preconditionFailure("\(route) is not a question about clocks")
+        default: preconditionFailure("\(route) is not a clock route")
         }
     }
 
-    /// Compares two stamps; no clock has to be looked at.
+    /// Compares two timestamps from the request body without reading any clock.
     func compareClocks(_ asked: Asked) throws(Problem) -> HTTP.Response {
-        // It takes no time, but a client may say how long it would wait.
+        // The comparison never waits, but the timeout is still accepted and validated.
         _ = try timeout(asked.parameters)
         try expectJSON(asked.request)
         var stamps: [String: StampFields] = [:]
@@ -38,7 +37,7 @@ extension NativeAPI {
             while let name = try reader.nextName() {
                 guard name == "a" || name == "b" else {
                     throw Problem(
-                        .unknownParameter, "a comparison has no member \(readable(name.utf8)); it has a and b"
+                        .unknownParameter, "unknown member \(readable(name.utf8)); a comparison has a and b"
                     ).with("parameter", .text(readable(name.utf8)))
                 }
                 try stamps[name, default: StampFields()].read(&reader)
@@ -50,7 +49,7 @@ extension NativeAPI {
         }
         guard let (order, kind) = try one.stamp(named: "a").compared(with: two.stamp(named: "b")) else {
             throw Problem(.invalid, "a and b have no clock in common")
-                .with("errors", .errors([.init(field: "b", message: "has no clock that a has")]))
+                .with("errors", .errors([.init(field: "b", message: "has no clock in common with a")]))
         }
         return document(asked) { json in
             json.beginObject()
@@ -61,22 +60,22 @@ extension NativeAPI {
     }
 }
 
-// MARK: - Times that requests carry
+// MARK: - The Parley-Clock header
 
 extension NativeAPI {
-    /// The time that a request carries.
+    /// The result of parsing a request's `Parley-Clock` header.
     public enum CarriedTime: Sendable {
-        /// None.
+        /// The header is absent.
         case none
-        /// This one.
+        /// The header's timestamp.
         case time(HybridTime)
-        /// Nobody can tell which; here is the answer.
+        /// The header is invalid; the payload is the error response.
         case malformed(HTTP.Response)
     }
 
-    /// Reads `Parley-Clock`: the time of a hybrid logical clock when the request was sent.
+    /// Parses `Parley-Clock`, the client's hybrid logical time when it sent the request.
     public func clock(of request: HTTP.Request) -> CarriedTime {
-        // Nearly every request ends here.
+        // Almost every request returns here.
         guard let text = request.field("parley-clock") else { return .none }
         if request.fields(named: "parley-clock").count == 1, let time = HybridTime(Array(text)) {
             return .time(time)
@@ -84,17 +83,21 @@ extension NativeAPI {
         var traits = RequestTraits()
         traits.read(from: request)
         let problem = Problem(
-            .badRequest, "Parley-Clock is one time, as in 2026-11-22T10:52:33.120Z/0003: '\(readable(text))'"
+            .badRequest,
+            """
+            Parley-Clock must be a single timestamp such as 2026-11-22T10:52:33.120Z/0003, not \
+            '\(readable(text))'
+            """
         ).with("header", .text("Parley-Clock"))
         return .malformed(early(problem, traits: traits))
     }
 
-    /// Tells the caller the time when it was answered.
+    /// Adds the node's hybrid logical time to the response.
     public func add(_ time: HybridTime, to response: inout HTTP.Response) {
         response.addField("Parley-Clock", time.text)
     }
 
-    /// The answer to a request whose time was not taken over; nothing was done.
+    /// Returns the response to a request whose timestamp was rejected. The request had no effect.
     public func refuse(
         _ request: HTTP.Request, _ refusal: ClockError, context: AnswerContext
     ) -> HTTP.Response {
@@ -105,7 +108,7 @@ extension NativeAPI {
     }
 }
 
-/// The members of a stamp's JSON form.
+/// The JSON fields of a timestamp.
 private struct StampFields {
     private var lamport: UInt64?
     private var hybrid: HybridTime?
@@ -120,7 +123,7 @@ private struct StampFields {
                 let text = try reader.bytes()
                 guard let time = HybridTime(text) else {
                     throw Problem.invalid(
-                        "hlc", "is as in 2026-11-22T10:52:33.120Z/0003, not '\(readable(text))'")
+                        "hlc", "must look like 2026-11-22T10:52:33.120Z/0003, not '\(readable(text))'")
                 }
                 hybrid = time
             case "vector": vector = try Self.vector(&reader)
@@ -134,7 +137,7 @@ private struct StampFields {
         try reader.beginObject()
         while let name = try reader.nextName() {
             guard (1...256).contains(name.utf8.count) else {
-                throw Problem.invalid("vector", "names a process with none or more than 256 bytes")
+                throw Problem.invalid("vector", "has a process name that is empty or longer than 256 bytes")
             }
             counts[name] = try reader.uint64()
             guard counts.count <= VectorTime.most else { throw tooMany }
@@ -143,7 +146,7 @@ private struct StampFields {
         return vector
     }
 
-    /// What was read; `name` is what holds it, if anything does.
+    /// Returns the parsed timestamp. `name` is the enclosing JSON member, if any.
     func stamp(named name: String?) throws(Problem) -> Stamp {
         let stamp = Stamp(lamport: lamport, hybrid: hybrid, vector: vector)
         guard stamp != Stamp() else { throw Self.missing(name.map { "\($0).lamport" } ?? "lamport") }
@@ -151,7 +154,7 @@ private struct StampFields {
     }
 
     static func missing(_ field: String) -> Problem {
-        .invalid(field, "is missing: a stamp has lamport, hlc, vector, or several of them")
+        .invalid(field, "is missing: a timestamp needs at least one of lamport, hlc and vector")
     }
 
     private static var tooMany: Problem {
@@ -160,7 +163,7 @@ private struct StampFields {
 }
 
 extension HybridTime {
-    /// Reads ``text``; nil if it is anything else.
+    /// Parses the format of ``text``; returns nil for anything else.
     init?(_ text: [UInt8]) {
         guard text.count == 29, text[24] == UInt8(ascii: "/"), let wall = parseInstant(Array(text[..<24])),
             let counter = UInt16(String(decoding: text[25...], as: UTF8.self), radix: 16)

@@ -1,4 +1,4 @@
-// Plans for faults.
+// Parsing of fault injection requests.
 
 import FaultInjection
 import HTTP
@@ -7,7 +7,7 @@ import Primitives
 
 extension NativeAPI {
     func planFault(_ route: RouteID, _ asked: Asked) throws(Problem) -> FaultPlan {
-        // The nodes are told within two seconds; but a client may say how long it would wait.
+        // The change reaches the nodes within two seconds, but the timeout is still accepted and validated.
         _ = try timeout(asked.parameters)
         return FaultPlan(action: try action(route, asked), traits: asked.traits)
     }
@@ -16,31 +16,32 @@ extension NativeAPI {
         switch route {
         case .listFaults: return .list
         case .healFaults: return .heal(nil)
-        case .healFault: return .heal(try asked.name("fault's id"))
+        case .healFault: return .heal(try asked.name("fault id"))
         case .pauseNode:
             let span = try length(.for, asked, atMost: FaultTable.longestPause)
-            return .pause(try asked.name("node's name"), span)
+            return .pause(try asked.name("node name"), span)
         case .slowDisk:
             let delay = try length(.delay, asked, atMost: FaultDelay.most)
-            return .slowDisk(try asked.name("node's name"), delay, ttl: try ttl(asked, nil))
+            return .slowDisk(try asked.name("node name"), delay, ttl: try ttl(asked, nil))
         case .partition: return try partition(asked)
         case .setLinkFault:
-            let from = try asked.name("sender's name")
-            let to = try asked.secondName("recipient's name")
+            let from = try asked.name("sender name")
+            let to = try asked.secondName("recipient name")
             guard from != to || from == "*" else {
-                throw Problem.invalid("to", "is the sender itself, whose own messages take no link")
+                throw Problem.invalid(
+                    "to", "must differ from the sender, because a node has no link to itself")
             }
             try expectJSON(asked.request)
             var fields = LinkFields()
             do { try fields.read(asked.request.body) } catch { throw Problem(reading: error) }
             guard fields.effect.acts else {
                 throw Problem.invalid(
-                    "drop", "and everything else is missing: give drop, delay_ms, duplicate, reorder or block"
+                    "drop", "or another effect is required: set drop, delay_ms, duplicate, reorder or block"
                 )
             }
             return .link(
                 from: from, to: to, fields.effect, hasSeed: fields.hasSeed, ttl: try ttl(asked, fields.ttl))
-        default: preconditionFailure("\(route) is not about faults")
+        default: preconditionFailure("\(route) is not a fault route")
         }
     }
 
@@ -51,16 +52,16 @@ extension NativeAPI {
         let ttl = try ttl(asked, fields.ttl)
         if let from = fields.from, let to = fields.to {
             guard fields.groups == nil, fields.bridge == nil else {
-                throw Problem.invalid("groups", "exclude from and to")
+                throw Problem.invalid("groups", "cannot be combined with from and to")
             }
             guard let both = from.first(where: to.contains) else {
                 return .oneWay(from: from, to: to, ttl: ttl)
             }
-            throw Problem.invalid("to", "names '\(readable(both.utf8))', who is in from, too")
+            throw Problem.invalid("to", "names '\(readable(both.utf8))', which is also in from")
         }
         guard fields.from == nil, fields.to == nil else {
             throw Problem.invalid(
-                fields.from == nil ? "from" : "to", "is missing: a one-way cut has from and to")
+                fields.from == nil ? "from" : "to", "is missing: a one-way partition needs from and to")
         }
         guard let groups = fields.groups else { throw Problem.invalid("groups", "is missing") }
         var seen: Set<String> = []
@@ -68,12 +69,12 @@ extension NativeAPI {
             throw Problem.invalid("groups", "names '\(readable(name.utf8))' twice")
         }
         for name in fields.bridge ?? [] where !seen.insert(name).inserted {
-            throw Problem.invalid("bridge", "names '\(readable(name.utf8))', who is named before")
+            throw Problem.invalid("bridge", "names '\(readable(name.utf8))', which is already listed")
         }
         return .groups(groups, bridge: fields.bridge ?? [], ttl: ttl)
     }
 
-    /// The time after which a fault heals, from the query or from the body.
+    /// Returns the fault's TTL, from the query or the body.
     private func ttl(_ asked: Asked, _ given: Instant.Span?) throws(Problem) -> Instant.Span {
         guard let given else { return try length(.ttl, asked, atMost: FaultTable.longest) }
         guard asked.parameters[.ttl] == nil else {
@@ -90,7 +91,7 @@ extension NativeAPI {
         guard let span = try asked.parameters.span(name, most: any, orZero: false) else {
             throw Problem.invalid(
                 name.rawValue,
-                "is missing: no fault goes without it; it may be up to \(most.milliseconds / 1000)s")
+                "is required for every fault; the maximum is \(most.milliseconds / 1000)s")
         }
         return try bounded(span, name.rawValue, most)
     }
@@ -99,24 +100,24 @@ extension NativeAPI {
         _ span: Instant.Span, _ name: String, _ most: Instant.Span
     ) throws(Problem) -> Instant.Span {
         guard span > .zero, span <= most else {
-            throw Problem.invalid(name, "is more than nothing and up to \(most.milliseconds / 1000)s")
+            throw Problem.invalid(name, "must be greater than zero and at most \(most.milliseconds / 1000)s")
         }
         return span
     }
 }
 
-/// A length of time in a body: `"60s"`, or a number of seconds.
+/// Parses a duration in a body: `"60s"`, or a number of seconds.
 private func span(_ reader: inout JSONReader, named name: String) throws -> Instant.Span {
     let text = try reader.peek() == .string ? try reader.bytes() : Array("\(try reader.uint64())".utf8)
     guard let span = parseSpan(text) else {
         throw Problem(
-            .badDuration, "\(name) is a length of time such as 250ms, 30s or 5m, not '\(readable(text))'"
+            .badDuration, "\(name) must be a duration such as 250ms, 30s or 5m, not '\(readable(text))'"
         ).with("parameter", .text(name))
     }
     return span
 }
 
-/// The members of a link's fault.
+/// The JSON fields of a link fault.
 private struct LinkFields {
     var effect = LinkEffect()
     var hasSeed = false
@@ -136,7 +137,7 @@ private struct LinkFields {
             case "delay_ms": effect.delay = try Self.delay(&reader)
             case "seed":
                 effect.seed = try reader.uint64()
-                guard effect.seed < 1 << 53 else { throw Problem.invalid(name, "is below 2^53") }
+                guard effect.seed < 1 << 53 else { throw Problem.invalid(name, "must be below 2^53") }
                 hasSeed = true
             case "ttl": ttl = try span(&reader, named: name)
             case "corrupt", "bandwidth_bps":
@@ -152,11 +153,13 @@ private struct LinkFields {
 
     private static func likelihood(_ reader: inout JSONReader, _ name: String) throws -> Double {
         let likelihood = try reader.double()
-        guard (0...1).contains(likelihood) else { throw Problem.invalid(name, "is a likelihood from 0 to 1") }
+        guard (0...1).contains(likelihood) else {
+            throw Problem.invalid(name, "must be a probability from 0 to 1")
+        }
         return likelihood
     }
 
-    /// `{"min":20,"max":200,"dist":"uniform"}`, or one number for both.
+    /// Parses `{"min":20,"max":200,"dist":"uniform"}`, or a single number for a fixed delay.
     private static func delay(_ reader: inout JSONReader) throws -> FaultDelay? {
         guard try reader.peek() == .object else {
             let both = try milliseconds(&reader, "delay_ms")
@@ -170,7 +173,7 @@ private struct LinkFields {
             case "min", "max": bounds[name] = try milliseconds(&reader, "delay_ms.\(name)")
             case "dist":
                 guard let known = FaultDelay.Distribution(rawValue: try reader.string()) else {
-                    throw Problem.invalid("delay_ms.dist", "is uniform, normal or pareto")
+                    throw Problem.invalid("delay_ms.dist", "must be uniform, normal or pareto")
                 }
                 distribution = known
             default: throw Problem.unknownMember(name, under: "delay_ms.", among: ["min", "max", "dist"])
@@ -188,12 +191,14 @@ private struct LinkFields {
     private static func milliseconds(_ reader: inout JSONReader, _ name: String) throws -> Instant.Span {
         let number = try reader.double()
         let most = FaultDelay.most.milliseconds
-        guard number >= 0, number <= Double(most) else { throw Problem.invalid(name, "is from 0 to \(most)") }
+        guard number >= 0, number <= Double(most) else {
+            throw Problem.invalid(name, "must be from 0 to \(most)")
+        }
         return Instant.Span(nanoseconds: Int64(number * 1e6))
     }
 }
 
-/// The members of a partition.
+/// The JSON fields of a partition.
 private struct PartitionFields {
     var groups: [[String]]?
     var bridge: [String]?
@@ -211,9 +216,11 @@ private struct PartitionFields {
                 try reader.beginArray()
                 while try reader.nextElement() {
                     groups.append(try Self.names(&reader, name))
-                    guard groups.count <= Partition.most else { throw Problem.invalid(name, "are too many") }
+                    guard groups.count <= Partition.most else {
+                        throw Problem.invalid(name, "has too many entries")
+                    }
                 }
-                guard !groups.isEmpty else { throw Problem.invalid(name, "are none") }
+                guard !groups.isEmpty else { throw Problem.invalid(name, "must not be empty") }
                 self.groups = groups
             case "bridge": bridge = try Self.names(&reader, name, orNone: true)
             case "from": from = try Self.names(&reader, name)
@@ -228,7 +235,7 @@ private struct PartitionFields {
     private static func name(_ reader: inout JSONReader, _ field: String) throws -> String {
         let name = try reader.string()
         guard name.utf8.count <= 64 else {
-            throw Problem.invalid(field, "names a node with more than 64 bytes")
+            throw Problem.invalid(field, "has a node name longer than 64 bytes")
         }
         return name
     }

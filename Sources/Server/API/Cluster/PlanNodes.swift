@@ -1,4 +1,4 @@
-// Plans for questions about nodes, for leadership, and for messages between nodes.
+// Parsing of requests for node status, leadership transfers and inboxes.
 
 import HTTP
 import JSON
@@ -6,11 +6,12 @@ import Primitives
 import WatchProtocol
 
 extension NativeAPI {
-    /// `GET /state`: as it is now, or what changes of it, which are the steps of the node's algorithms.
+    /// Plans `GET /state`, which returns the current state or, with `watch`, streams the node's state
+    /// transitions.
     func planState(_ asked: Asked) throws(Problem) -> Plan {
         let node = try asked.parameters.text(.node)
         if let node, !settings.memberNames.contains(node) {
-            throw Problem(.memberNotFound, "no member is called '\(readable(node.utf8))'")
+            throw Problem(.memberNotFound, "there is no member '\(readable(node.utf8))'")
         }
         if try asked.parameters.flag(.watch), node ?? settings.nodeName == settings.nodeName {
             return try planTransitions(asked)
@@ -38,9 +39,9 @@ extension NativeAPI {
         case .doctor: return .doctor
         case .cluster: return .cluster
         case .members: return .members
-        case .member: return .member(try asked.name("member's name"))
+        case .member: return .member(try asked.name("member name"))
         case .leader:
-            // Load balancers ask with whatever method they know.
+            // Load balancers probe with various methods.
             let isCheck = asked.request.method != .get
             return .leader(onlyHere: try asked.parameters.flag(.here) || isCheck)
         case .raft: return .raft
@@ -68,7 +69,7 @@ extension NativeAPI {
         case .stepParticipant: return try stepView(asked)
         case .snapshotState: return .snapshot
         default:
-            preconditionFailure("\(route) is not a question about this node")
+            preconditionFailure("\(route) is not a node-local route")
         }
     }
 
@@ -80,7 +81,7 @@ extension NativeAPI {
 
     private func probe(_ kind: ProbeQuery.Kind, _ asked: Asked) throws(Problem) -> ProbeQuery {
         var query = ProbeQuery(kind: kind)
-        if !asked.capture.isEmpty { query.check = try asked.name("check's name") }
+        if !asked.capture.isEmpty { query.check = try asked.name("check name") }
         query.isVerbose = try asked.parameters.flag(.verbose)
         if let excluded = try asked.parameters.text(.exclude) {
             query.excluded = excluded.split(separator: ",").map(String.init)
@@ -93,7 +94,7 @@ extension NativeAPI {
         let parameters = asked.parameters
         let word = try parameters.choice(.ack, of: Acknowledgement.self, words: "auto or none")
         var query = InboxQuery(
-            participant: try asked.name("participant's name"), max: 0, channel: try channel(parameters),
+            participant: try asked.name("participant name"), max: 0, channel: try channel(parameters),
             takes: word == .auto)
         if route == .streamInbox {
             let end = try streamEnd(parameters)
@@ -109,12 +110,13 @@ extension NativeAPI {
 
     private func acknowledgement(_ asked: Asked) throws(Problem) -> LocalPlan.View {
         try asked.parameters.refuse(.id, with: .upto)
-        let participant = try asked.name("participant's name")
+        let participant = try asked.name("participant name")
         if let id = try asked.parameters.text(.id) {
             return .acknowledge(participant: participant, id: id, andAllBefore: false)
         }
         guard let id = try asked.parameters.text(.upto) else {
-            throw Problem(.badRequest, "ack needs id=, one message, or upto=, that one and all before it")
+            throw Problem(
+                .badRequest, "ack needs id= (one message) or upto= (that message and all before it)")
         }
         return .acknowledge(participant: participant, id: id, andAllBefore: true)
     }

@@ -1,4 +1,4 @@
-// What the algorithms of a node are, and the steps that they take.
+// Specifications of a node's algorithms, and streams of their state transitions.
 
 public import Clocks
 public import HTTP
@@ -7,45 +7,45 @@ public import Primitives
 package import Store
 public import WatchProtocol
 
-/// What is asked of a node's transitions.
+/// A request to stream a node's state transitions.
 public struct TransitionPlan: Sendable {
-    /// Which of them.
+    /// The filter for the transitions.
     public let query: TransitionQuery
-    /// In which form.
+    /// The stream format.
     public let format: WatchFormat
-    /// After so many, or so long, the stream ends.
+    /// The stream ends after this many items or this much time.
     public let most: Int?, wait: Instant.Span?
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
 }
 
-/// Which transitions are asked for.
+/// A filter for state transitions.
 public struct TransitionQuery: Sendable, Equatable {
-    /// Only those of these algorithms; empty: of all.
+    /// The algorithms to include; empty includes all.
     public var algorithms: Set<String>
-    /// Only those of this subject; nil: of all.
+    /// The subject to include; nil includes all.
     public var subject: String?
-    /// Only those after this one; nil: all that are kept.
+    /// Selects transitions after this ID; nil selects all retained transitions.
     public var after: TransitionID?
 
-    /// Makes the query.
+    /// Creates a query.
     public init(algorithms: Set<String> = [], subject: String? = nil, after: TransitionID? = nil) {
         self.algorithms = algorithms
         self.subject = subject
         self.after = after
     }
 
-    /// Whether steps of an algorithm are asked for.
+    /// Whether the filter includes `algorithm`.
     public func includes(_ algorithm: String) -> Bool {
         algorithms.isEmpty || algorithms.contains(algorithm)
     }
 }
 
-/// Names a transition, or a record of a request, of one process of a node, as in `18f2a-7`.
+/// Identifies a transition or an audit record within one node process, such as `18f2a-7`.
 public struct TransitionID: Hashable, Sendable, CustomStringConvertible {
-    /// Another one for every process that the node runs.
+    /// Changes each time the node restarts.
     public let process: UInt64
-    /// Counts the process's transitions, or its records, from 1.
+    /// The sequence number within the process, starting at 1.
     public let number: UInt64
 
     package init(process: UInt64, number: UInt64) {
@@ -53,7 +53,7 @@ public struct TransitionID: Hashable, Sendable, CustomStringConvertible {
         self.number = number
     }
 
-    /// Reads what ``description`` wrote.
+    /// Parses the format of ``description``.
     public init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let process = UInt64(parts[0], radix: 16), let number = UInt64(parts[1])
@@ -61,40 +61,40 @@ public struct TransitionID: Hashable, Sendable, CustomStringConvertible {
         self.init(process: process, number: number)
     }
 
-    /// The process in hexadecimal, and the number.
+    /// The process in hexadecimal, a dash and the sequence number.
     public var description: String { String(process, radix: 16) + "-\(number)" }
 }
 
-/// One step that an algorithm took on this node.
+/// One state transition of an algorithm on this node.
 public struct TransitionRecord: Sendable {
-    /// Something that belongs to one algorithm, as the term does to Raft.
+    /// An algorithm-specific value, such as Raft's term.
     public enum Detail: Sendable, Equatable {
-        /// Text.
+        /// A string.
         case text(String)
-        /// A whole number.
+        /// An integer.
         case number(UInt64)
     }
 
-    /// Which one.
+    /// The transition's ID.
     public var id: TransitionID
     /// The algorithm's name in `GET /spec`.
     public var algorithm: String
-    /// Whose state changed: a node, a lease, a lock.
+    /// The node, lease or lock whose state changed.
     public var subject: String
     /// The states before and after, and the cause, by their names in `GET /spec`.
     public var from, to, cause: String
-    /// The cause in words, with those who brought it about.
+    /// A description of the cause, including the parties involved.
     public var reason: String
-    /// What belongs to the algorithm.
+    /// Algorithm-specific values.
     public var details: [(name: String, value: Detail)]
-    /// When, as the node takes civil time.
+    /// The node's wall-clock time of the transition.
     public var time: WallTime
-    /// When, on the node's hybrid clock: greater for each transition.
+    /// The node's hybrid logical time of the transition, which increases strictly.
     public var hybrid: HybridTime
-    /// The permission to read its subject.
+    /// The permission needed to read the subject.
     package var need = Need(.read, .cluster)
 
-    /// Makes a record of these parts.
+    /// Creates a record.
     public init(
         id: TransitionID, algorithm: String, subject: String, from: String, to: String, cause: String,
         reason: String, details: [(name: String, value: Detail)], time: WallTime, hybrid: HybridTime
@@ -124,7 +124,7 @@ extension TransitionRecord {
 }
 
 extension NativeAPI {
-    /// Streams the steps of an algorithm: of this one, or else of those that are asked for, or of all.
+    /// Plans a stream of the transitions of `algorithm`, or else of the requested algorithms, or else of all.
     func planTransitions(_ asked: Asked, of algorithm: String? = nil) throws(Problem) -> Plan {
         let parameters = asked.parameters
         var query = TransitionQuery(algorithms: algorithm.map { [$0] } ?? [])
@@ -150,7 +150,7 @@ extension NativeAPI {
         guard let text else { return nil }
         guard let id = TransitionID(text) else {
             throw Problem(
-                .badRequest, "\(name) is an id as in 18f2a-7, not '\(readable(text.utf8))'")
+                .badRequest, "\(name) must be an id such as 18f2a-7, not '\(readable(text.utf8))'")
         }
         return id
     }
@@ -160,16 +160,16 @@ extension NativeAPI {
         let suggestion = nearest(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
         return Problem(
             code,
-            "there is no algorithm called '\(readable(name.utf8))'\(suggestion) They are: "
+            "there is no algorithm called '\(readable(name.utf8))'\(suggestion) Available algorithms: "
                 + names.joined(separator: ", "))
     }
 
-    /// The beginning of a stream of transitions.
+    /// Returns the response head of a transition stream.
     public func transitionStream(of plan: TransitionPlan, context: AnswerContext) -> HTTP.Response {
         streamHead(plan.format, revision: context.revision, traits: plan.traits, context: context)
     }
 
-    /// A transition as a piece of a stream.
+    /// Renders a transition as a stream item.
     public func line(of record: TransitionRecord, _ format: WatchFormat) -> [UInt8] {
         let line = watchLine("transition", format) { json in
             json.field("id", record.id.description)
@@ -187,7 +187,7 @@ extension NativeAPI {
         return format == .events ? Array("id: \(record.id)\n".utf8) + line : line
     }
 
-    // MARK: What they are
+    // MARK: Specifications
 
     func specification(_ route: RouteID, _ asked: Asked) throws(Problem) -> HTTP.Response {
         guard route == .specification else {

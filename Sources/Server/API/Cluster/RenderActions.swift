@@ -1,11 +1,11 @@
-// Answers to leadership transfers and messages.
+// Responses to leadership transfers.
 
 public import HTTP
 import JSON
 import Primitives
 
 extension NativeAPI {
-    /// The answer to a transfer of leadership.
+    /// Renders the result of a leadership transfer.
     public func render(
         transfer plan: TransferPlan, outcome: TransferOutcome, context: AnswerContext
     ) -> HTTP.Response {
@@ -20,14 +20,18 @@ extension NativeAPI {
             }
         case .unknownMember(let name):
             return problem(
-                .memberNotFound, detail: "no member is called '\(readable(name.utf8))'", traits: plan.traits,
+                .memberNotFound, detail: "there is no member '\(readable(name.utf8))'", traits: plan.traits,
                 context: context)
         case .refused(let reason):
             return problem(.transferRefused, detail: reason, traits: plan.traits, context: context)
         case .timedOut:
             return problem(
                 .outcomeUnknown,
-                detail: "leadership did not move within \(plan.wait.milliseconds) ms; it may yet",
+                detail:
+                    """
+                    leadership did not move within \(plan.wait.milliseconds) ms; the transfer may still \
+                    complete
+                    """,
                 traits: plan.traits, context: context)
         }
     }

@@ -1,4 +1,4 @@
-// What clocks show.
+// Responses to clock requests.
 
 import Clocks
 import HTTP
@@ -9,7 +9,7 @@ extension NativeAPI {
     func render(
         clock question: ClockQuestion, _ status: ClockStatus?, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
-        guard let status else { preconditionFailure("nobody has looked at the clocks") }
+        guard let status else { preconditionFailure("the clock status was not collected") }
         if let refusal = status.refusal {
             return problem(Self.problem(refusal), traits: traits, context: context)
         }
@@ -24,7 +24,7 @@ extension NativeAPI {
         }
     }
 
-    /// Writes what all clocks show.
+    /// Writes the readings of all clocks.
     func writeFields(of status: ClockStatus, to json: inout JSONWriter) {
         json.name("physical")
         json.beginObject()
@@ -47,7 +47,7 @@ extension NativeAPI {
         json.endObject()
     }
 
-    /// Writes how the clocks stand to each other.
+    /// Writes the offsets between the nodes' clocks.
     private func writeSkew(_ status: ClockStatus, to json: inout JSONWriter) {
         json.name("skew")
         json.beginObject()
@@ -86,7 +86,7 @@ extension NativeAPI {
         json.field("unix_ms", status.wall.milliseconds)
         if status.correction != 0 { json.field("correction_ms", milliseconds(status.correction)) }
         json.field("synchronized", status.errorBound != nil && status.correction == 0)
-        // Without a bound nothing can be said for sure.
+        // Without an error bound there is no uncertainty interval to report.
         guard let bound = status.errorBound, status.correction == 0 else { return }
         // The clock is read in whole milliseconds, rounded down.
         json.field("error_bound_ms", bound.milliseconds + 1)
@@ -105,9 +105,9 @@ extension NativeAPI {
             )
             .with("ahead_ms", .number(UInt64(max(0, ahead))))
             .with("max_clock_skew_ms", .number(UInt64(max(0, most.milliseconds))))
-        case .tooLarge(let kind): return .invalid(kind.rawValue, "is above \(ProcessClocks.most - 1)")
+        case .tooLarge(let kind): return .invalid(kind.rawValue, "must be at most \(ProcessClocks.most - 1)")
         case .tooManyProcesses:
-            return .invalid("vector", "there would be more than \(VectorTime.most) processes")
+            return .invalid("vector", "would exceed the limit of \(VectorTime.most) processes")
         }
     }
 }

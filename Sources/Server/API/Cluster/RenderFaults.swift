@@ -1,4 +1,4 @@
-// What is told of faults.
+// Responses to fault injection requests.
 
 import FaultInjection
 public import HTTP
@@ -6,7 +6,7 @@ import JSON
 import Primitives
 
 extension NativeAPI {
-    /// The answer to something about faults: the list, or what became of a change.
+    /// Renders the list of faults, or the result of a change.
     public func render(fault plan: FaultPlan, status: FaultStatus, context: AnswerContext) -> HTTP.Response {
         let code = status.isNew ? 201 : 200
         return json(status: code, revision: context.revision, traits: plan.traits, context: context) { json in
@@ -101,7 +101,7 @@ extension NativeAPI {
         json.endObject()
     }
 
-    /// Writes what `/state` and `/health` tell of the faults that act.
+    /// Writes the summary of active faults for `/state` and `/health`.
     func write(faults: FaultStatus, to json: inout JSONWriter) {
         json.name("faults")
         json.beginObject()

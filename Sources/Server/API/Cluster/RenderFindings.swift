@@ -3,7 +3,7 @@ package import HTTP
 import JSON
 
 extension NativeAPI {
-    /// What is wrong, as clients are told it.
+    /// Renders the doctor's diagnostic report.
     package func render(
         _ report: Report, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {

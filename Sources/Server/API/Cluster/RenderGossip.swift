@@ -1,19 +1,20 @@
-// What a node thinks of the others: SWIM's view of them, and what a failure detector makes of each.
+// Responses with a node's SWIM membership view and failure detector state.
 
 public import Gossip
 import JSON
 public import Primitives
 
-/// A node's opinion of the others, and how it came by it.
+/// A node's gossip view of the other members, with its statistics.
 public struct GossipStatus: Sendable {
-    /// What went through the node's datagram socket.
+    /// The counters of the node's datagram socket.
     public struct Datagrams: Sendable {
-        /// Those that the kernel took, that it did not take, and that came in and were taken.
+        /// Datagrams that the kernel accepted for sending, that it did not accept, and that were received and
+        /// accepted.
         public var sent, unsent, received: UInt64
-        /// Those that were dropped, by the reason.
+        /// Dropped datagrams, by reason.
         public var refused: [(reason: String, count: UInt64)]
 
-        /// Makes them of numbers.
+        /// Creates the counters.
         public init(
             sent: UInt64, unsent: UInt64, received: UInt64, refused: [(reason: String, count: UInt64)]
         ) {
@@ -24,17 +25,17 @@ public struct GossipStatus: Sendable {
         }
     }
 
-    /// The opinion.
+    /// The membership view.
     public var view: MembershipView
-    /// What happened so far.
+    /// The protocol's counters.
     public var counters: MembershipCounters
-    /// What the nodes are called.
+    /// The nodes' names.
     public var names: [NodeID: String]
-    /// What went through the socket.
+    /// The socket's counters.
     public var datagrams: Datagrams
-    /// When all this was looked at, on the node's monotonic clock.
+    /// The time of this snapshot, on the node's monotonic clock.
     public var at: Instant
-    /// How the node goes about it.
+    /// The protocol's settings.
     public var options: MembershipOptions
 
     package init(
@@ -54,7 +55,7 @@ public struct GossipStatus: Sendable {
 
 extension NativeAPI {
     func write(gossip status: GossipStatus?, to json: inout JSONWriter) {
-        guard let status else { preconditionFailure("nobody has asked the node what it thinks") }
+        guard let status else { preconditionFailure("the gossip status was not collected") }
         json.field("node", status.name(of: status.view.own))
         json.field("incarnation", text(of: status.view.incarnation))
         json.field("local_health", status.view.health)
@@ -95,7 +96,7 @@ extension NativeAPI {
     }
 
     func write(detector status: GossipStatus?, to json: inout JSONWriter) {
-        guard let status else { preconditionFailure("nobody has asked the node what it thinks") }
+        guard let status else { preconditionFailure("the gossip status was not collected") }
         json.field("node", status.name(of: status.view.own))
         json.name("members")
         json.beginArray()
@@ -132,7 +133,7 @@ extension NativeAPI {
 }
 
 extension MembershipCounters {
-    /// All of them, by the names that answers and metrics use.
+    /// All counters, with the names used in responses and metrics.
     public var named: [(name: String, count: UInt64)] {
         [
             ("probes", probes), ("acks", acks), ("indirect_probes", indirectProbes),

@@ -1,4 +1,4 @@
-// Probes, health and metrics: what orchestrators and monitoring ask for.
+// Responses for orchestrators and monitoring: probes, health and metrics.
 
 import HTTP
 import JSON
@@ -48,10 +48,10 @@ extension NativeAPI {
         return text(lines, status: isPassing ? 200 : 503, traits: traits, context: context)
     }
 
-    /// Text on one line.
+    /// Replaces line breaks with spaces.
     private static func line(_ text: String) -> String { String(text.map { $0.isNewline ? " " : $0 }) }
 
-    /// The summary in the shape that etcd's clients know: `health` is text, not a truth value.
+    /// Renders the health summary in etcd's format, in which `health` is a string rather than a Boolean.
     func render(
         health status: NodeStatus, full: Bool, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -73,7 +73,7 @@ extension NativeAPI {
                 json.field("health", isHealthy ? "true" : "false")
                 json.field("reason", reason)
             }
-            // Without any it has exactly etcd's members.
+            // Without faults, the object has exactly the same members as etcd's.
             if let faults = status.faults, !faults.items.isEmpty { write(faults: faults, to: &json) }
             json.endObject()
         }
@@ -81,7 +81,7 @@ extension NativeAPI {
         return response
     }
 
-    /// The full document (draft-inadarei-api-health-check-06).
+    /// Writes the full health document (draft-inadarei-api-health-check-06).
     private func writeHealth(
         _ status: NodeStatus, isHealthy: Bool, reason: String, to json: inout JSONWriter
     ) {

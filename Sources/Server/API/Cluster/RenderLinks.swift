@@ -1,10 +1,10 @@
-// What went over the ladder of links.
+// Rendering of datagram link statistics.
 
 import JSON
 public import Links
 
 extension NativeAPI {
-    /// Writes what a link did over datagrams, rung by rung.
+    /// Writes a link's datagram counters for each delivery guarantee.
     func write(_ ladder: NodeStatus.Peer.Ladder, to json: inout JSONWriter) {
         let counters = ladder.counters
         json.name("datagrams")
@@ -31,14 +31,13 @@ extension NativeAPI {
 }
 
 extension RungCounters {
-    /// Of a hundred transmissions how many were not acknowledged in time, and repeated: an estimate of how
-    /// many the link loses.
+    /// The percentage of transmissions that were retransmissions, which estimates the link's packet loss.
     fileprivate var lossPercentage: Double {
         let all = sent + retransmitted
         return all == 0 ? 0 : (Double(retransmitted) / Double(all) * 1000).rounded() / 10
     }
 
-    /// The counters with their names in answers and metrics.
+    /// All counters, with the names used in responses and metrics.
     public var named: [(name: String, count: UInt64)] {
         [
             ("sent", sent), ("retransmitted", retransmitted), ("acknowledged", acknowledged),

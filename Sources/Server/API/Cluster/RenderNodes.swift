@@ -1,4 +1,4 @@
-// Answers to questions about nodes and the cluster.
+// Responses with node and cluster status.
 
 import Clocks
 public import HTTP
@@ -6,7 +6,7 @@ import JSON
 import Primitives
 
 extension NativeAPI {
-    /// The answer to a question about this node.
+    /// Renders the response to a node-local request.
     public func render(
         local plan: LocalPlan, status: NodeStatus, context: AnswerContext
     ) -> HTTP.Response {
@@ -29,9 +29,9 @@ extension NativeAPI {
             return json { write(status.participantState, of: name, to: &$0) }
         case .step(let step):
             return render(step, status.step, depth: status.inboxDepth, traits: traits, context: context)
-        case .backup: preconditionFailure("backups are answered from their files")
-        case .verify: preconditionFailure("a comparison is rendered when its round has ended")
-        case .doctor: preconditionFailure("what is wrong is told once the others have been asked")
+        case .backup: preconditionFailure("backups are served from their files")
+        case .verify: preconditionFailure("a verification is rendered when its round has ended")
+        case .doctor: preconditionFailure("the doctor's report is rendered after the peers have been queried")
         case .snapshot: return json { json in if let cut = status.snapshot { write(cut, to: &json) } }
         case .state: return json { writeState(status, to: &$0) }
         case .clock(let question):
@@ -47,7 +47,7 @@ extension NativeAPI {
         case .member(let name):
             guard let member = status.members.first(where: { $0.name == name }) else {
                 return problem(
-                    .memberNotFound, detail: "no member is called '\(readable(name.utf8))'", traits: traits,
+                    .memberNotFound, detail: "there is no member '\(readable(name.utf8))'", traits: traits,
                     context: context)
             }
             return json { writeFields(of: member, to: &$0) }
@@ -76,7 +76,7 @@ extension NativeAPI {
             return problem(.noLeader, traits: traits, context: context)
         }
         guard !onlyHere || status.role == .leader else {
-            let detail = "\(leader.name) leads, not this node"
+            let detail = "this node is not the leader; \(leader.name) is"
             return problem(.noLeader, detail: detail, traits: traits, context: context)
         }
         if traits.flags.contains(.wantsText) {
@@ -296,18 +296,18 @@ extension NativeAPI {
 }
 
 extension NodeStatus {
-    /// How well the cluster is, as its leader or another node sees it.
+    /// The cluster's overall health, as this node sees it.
     enum ClusterHealth: String { case ok, degraded, noQuorum = "no_quorum" }
 
-    /// How many voters make a majority.
+    /// The number of voters in a majority.
     var quorum: Int { voters.count / 2 + 1 }
 
-    /// How many voters answer, as this node sees it.
+    /// The number of voters that this node considers alive.
     public var livingVoters: Int {
         members.count { $0.alive == .alive && voters.contains($0.name) }
     }
 
-    /// How many more voters may fail before there is no majority that holds the log.
+    /// The number of further voter failures after which an up-to-date majority would still remain.
     public var faultTolerance: Int {
         max(0, members.count { $0.health == .ok && voters.contains($0.name) } - quorum)
     }
@@ -331,7 +331,7 @@ extension JSONWriter {
 
     mutating func field(_ name: String, _ index: LogIndex?) { field(name, index?.rawValue) }
 
-    /// A length of time in milliseconds, with a fraction.
+    /// Writes a duration in fractional milliseconds.
     mutating func field(_ name: String, _ span: Instant.Span?) {
         self.name(name)
         guard let span else { return null() }

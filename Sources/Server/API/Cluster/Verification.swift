@@ -7,25 +7,25 @@ import Store
 
 /// The result of comparing the replicas' states.
 public struct Verification: Sendable {
-    /// What is known of one member.
+    /// One member's verification status.
     public enum Status: String, Sendable {
-        /// Its digest is the majority's, or that of all that reported one.
+        /// The member's digest matches the majority's, or all reported digests.
         case agrees
-        /// Its digest differs from the majority's.
+        /// The member's digest differs from the majority's.
         case diverged
         /// The digests differ, and none has a majority.
         case undecided
-        /// It was taken out of service earlier.
+        /// The member was already out of service.
         case outOfService = "out_of_service"
-        /// It did not respond.
+        /// The member did not respond.
         case unreachable
-        /// It did not reach the index in time.
+        /// The member did not reach the index in time.
         case behind
-        /// It responded, but computed no digest.
+        /// The member responded but computed no digest.
         case skipped
     }
 
-    /// One member's line.
+    /// One member's result.
     public struct Member: Sendable {
         let name: String
         let status: Status
@@ -52,7 +52,7 @@ public struct Verification: Sendable {
         return members.allSatisfy { $0.status == .agrees } ? "consistent" : "incomplete"
     }
 
-    /// The result in one line.
+    /// A one-line summary of the result.
     public var detail: String {
         let clauses: [(Status, String)] = [
             (.diverged, "diverged from the majority at index \(index), and taken out of service"),

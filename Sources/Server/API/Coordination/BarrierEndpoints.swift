@@ -1,4 +1,4 @@
-// Where barriers are in the interface, and what comes of them in words.
+// Barrier routes and their responses.
 
 import HTTP
 import JSON
@@ -113,10 +113,10 @@ extension NativeAPI {
     fileprivate static func problem(_ broken: BarrierBreak) -> Problem {
         let reason =
             switch broken.cause {
-            case .leaseEnded(let member): "the lease of '\(member)' ended before all had arrived"
+            case .leaseEnded(let member): "the lease of '\(member)' ended before all parties arrived"
             case .reset: "it was reset"
             case .deleted: "it was deleted"
-            case .overtaken: "the next generation was released before all of this one had left"
+            case .overtaken: "the next generation was released before all parties had left this one"
             }
         let problem = Problem(
             .barrierBroken,
@@ -127,7 +127,7 @@ extension NativeAPI {
         return problem.with("broken_by", .text(member))
     }
 
-    /// Why nothing was changed at a barrier, as a problem.
+    /// Converts a rejected barrier operation to a problem.
     static func problem(_ refusal: BarrierRefusal) -> Problem {
         switch refusal {
         case .notFound(let name):
@@ -135,13 +135,14 @@ extension NativeAPI {
         case .broken(let broken): problem(broken)
         case .otherParties(let name, let parties):
             Problem(
-                .alreadyExists, "there is a barrier '\(name)' already, of another kind or number of parties"
+                .alreadyExists,
+                "the barrier '\(name)' already exists with a different kind or number of parties"
             )
             .with("barrier", .text(name)).with("parties", .number(UInt64(parties)))
         case .otherGeneration(let name, let current):
             Problem(
                 .otherGeneration,
-                "'\(name)' is at generation \(current), and remembers who arrived in the one before"
+                "'\(name)' is at generation \(current), and keeps earlier arrivals for only one generation"
             )
             .with("barrier", .text(name)).with("generation", .number(current))
         case .notArrived(let name, let member):

@@ -1,4 +1,4 @@
-// Where groups are in the interface, and what comes of them in words.
+// Partition group routes and their responses.
 
 import HTTP
 import JSON
@@ -10,7 +10,7 @@ extension RouteEntry {
         list("listGroups", "/groups", .read(.groups), named: \.name, write: { write($0, to: &$1) }) {
             $0.groups(after: $1, limit: $2)
         },
-        // With a wait: until nothing moves any more.
+        // With `wait`, responds once no partition is being reassigned.
         read("getGroup", "/groups/{group}", .read(.groups), [.wait]) { api, asked throws(Problem) in
             let name = try api.thing("group", asked)
             return Question.found { keyspace, mayWait in
@@ -19,7 +19,7 @@ extension RouteEntry {
                 return .json { write(group, in: keyspace, to: &$0) }
             }.awaiting(RowKey(.group, name))
         },
-        // What a member owns; with a wait: once that is of a later generation than the one that it knows.
+        // Returns a member's partitions. With `wait`, responds once the generation is greater than `after`.
         read("getAssignment", "/groups/{group}/assignment", .read(.groups), [.worker, .after, .wait, .lease])
         { api, asked throws(Problem) in
             try asked.parameters.demand(.after, for: .wait)
@@ -45,9 +45,9 @@ extension RouteEntry {
             let (name, parameters) = (try api.thing("group", asked), asked.parameters)
             let most = UInt64(Store.Limits.groupPartitions) - 1
             guard let partition = try parameters.number(.partition, in: 0...most) else {
-                throw parameters.missing(.partition, "the number of one")
+                throw parameters.missing(.partition, "a partition number")
             }
-            let token = try parameters.demandedNumber(.token, "what the assignment said")
+            let token = try parameters.demandedNumber(.token, "the fencing token from the assignment")
             return .found { keyspace, _ in check(Int(partition), of: name, token, in: keyspace) }
         },
         write(
@@ -112,9 +112,9 @@ extension RouteEntry {
         }
         let current = keyspace.currentToken(ofPartition: partition, of: name)
         guard token == current else {
-            let state = current.map { "its owner has token \($0)" } ?? "nobody owns it"
+            let state = current.map { "its owner has token \($0)" } ?? "it has no owner"
             let problem = Problem(
-                .fenceStale, "partition \(partition) of '\(name)' is not owned with \(token): \(state)"
+                .fenceStale, "token \(token) is not valid for partition \(partition) of '\(name)': \(state)"
             ).with("group", .text(name)).with("partition", .number(UInt64(partition)))
             return .problem(current.map { problem.with("current_token", .number($0)) } ?? problem)
         }
@@ -126,7 +126,7 @@ extension RouteEntry {
         }
     }
 
-    // MARK: - Parts
+    // MARK: - JSON fields
 
     fileprivate static func write(_ assignment: GroupAssignment, to json: inout JSONWriter) {
         json.field("generation", assignment.generation)
@@ -193,7 +193,7 @@ extension RouteEntry {
 }
 
 extension NativeAPI {
-    /// The line of a stream that tells a member what it owns from now on.
+    /// Renders the stream line that sends a member its new assignment.
     public func assignmentLine(_ assignment: GroupAssignment) -> [UInt8] {
         var json = JSONWriter()
         json.beginObject()
@@ -203,13 +203,13 @@ extension NativeAPI {
         return json.take()
     }
 
-    /// Why nothing was changed about groups, as a problem.
+    /// Converts a rejected group operation to a problem.
     static func problem(_ refusal: GroupRefusal) -> Problem {
         switch refusal {
         case .notFound(let name):
             Problem(.groupNotFound, "there is no group '\(name)'").with("group", .text(name))
         case .memberNotFound(let name, let worker):
-            Problem(.notAMember, "'\(worker)' is no member of '\(name)', or not any more")
+            Problem(.notAMember, "'\(worker)' is not a member of '\(name)'; it may have left or expired")
                 .with("group", .text(name)).with("worker", .text(worker))
         case .otherGeneration(let named, let current):
             Problem(.otherGeneration, "the member is at generation \(current), not \(named)")
@@ -217,10 +217,10 @@ extension NativeAPI {
         case .hasMembers(let name, let count):
             Problem(
                 .groupNotEmpty,
-                "'\(name)' has \(count) members: the number of its partitions stays until they have left"
+                "'\(name)' has \(count) members; its partition count cannot change until they have left"
             ).with("group", .text(name)).with("members", .number(UInt64(count)))
         case .tooManyMembers(let count):
-            Problem(.quotaExceeded, "the group has \(count) members, as many as may be")
+            Problem(.quotaExceeded, "the group has reached the limit of \(count) members")
         case .fenced(let name, let worker):
             Problem(.memberFenced, fencedDetail(worker: worker, group: name))
                 .with("group", .text(name)).with("worker", .text(worker))

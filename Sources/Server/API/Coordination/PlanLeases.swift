@@ -1,11 +1,12 @@
-// Plans for leases, and for keys under leases.
+// Parsing of lease requests and of the lease parameters of key writes.
 
 import HTTP
 import Primitives
 import Store
 
 extension NativeAPI {
-    /// `POST /leases?ttl=30s`: a new lease, kept for as long as the connection stays open with `hold`.
+    /// Plans `POST /leases?ttl=30s`. With `hold`, the node renews the new lease while the connection stays
+    /// open.
     func planGrantLease(_ asked: Asked) throws(Problem) -> Plan {
         enum OnExpire: String { case delete, release }
         let parameters = asked.parameters
@@ -17,7 +18,7 @@ extension NativeAPI {
             guard Store.Limits.isLeaseID(id) else {
                 throw parameters.bad(
                     .id, Array(id.utf8),
-                    "has 1 to \(Store.Limits.leaseIDBytes) bytes and no control characters")
+                    "must be 1 to \(Store.Limits.leaseIDBytes) bytes without control characters")
             }
             terms.id = id
         }
@@ -30,7 +31,7 @@ extension NativeAPI {
             guard let delay = parseSpan(value), delay <= most else {
                 throw Problem(
                     .badDuration,
-                    "lock_delay is up to \(most.milliseconds / 1000)s, not '\(readable(value))'"
+                    "lock_delay must be at most \(most.milliseconds / 1000)s, not '\(readable(value))'"
                 ).with("parameter", .text("lock_delay"))
             }
             terms.lockDelay = delay.milliseconds
@@ -45,7 +46,7 @@ extension NativeAPI {
         return .write(try lease(RenewLease(id: id, timeToLive: timeToLive), asked))
     }
 
-    /// `GET /leases/{id}/hold`: keeps a lease for as long as the connection stays open.
+    /// Plans `GET /leases/{id}/hold`, which renews a lease while the connection stays open.
     func planHoldLease(_ asked: Asked) throws(Problem) -> Plan {
         .write(try held(try lease(RenewLease(id: try leaseID(asked), timeToLive: nil), asked), asked))
     }
@@ -61,7 +62,7 @@ extension NativeAPI {
         var after: String?
         if let cursor = parameters[.cursor] {
             guard case .key(let last)? = CursorPosition(cursor, of: LeaseQuery.fingerprint)?.place else {
-                throw parameters.bad(.cursor, cursor, "is what the next member of a list of leases said")
+                throw parameters.bad(.cursor, cursor, "must be the 'next' value from a list of leases")
             }
             after = String(decoding: last, as: UTF8.self)
         }
@@ -75,7 +76,7 @@ extension NativeAPI {
                 traits: asked.traits))
     }
 
-    /// The lease that a key is put under: `ttl`, `lease` or `keep_lease`; nil if none of them is given.
+    /// Returns the lease that `ttl`, `lease` or `keep_lease` selects for a put; nil if none of them is set.
     func leaseChoice(_ parameters: Parameters) throws(Problem) -> LeaseChoice? {
         try parameters.refuse(.lease, .keepLease, with: .ttl)
         try parameters.refuse(.keepLease, with: .lease)
@@ -84,36 +85,36 @@ extension NativeAPI {
         return try parameters.flag(.keepLease) ? .kept : nil
     }
 
-    /// Refuses a key that is too long to be under a lease.
+    /// Rejects a key that is too long to be attached to a lease.
     static func check(leased key: [UInt8]) throws(Problem) {
         let most = Store.Limits.leasedKeyBytes
         guard key.count <= most else {
             throw Problem(
-                .badKey, "a key under a lease has up to \(most) bytes, this one has \(key.count)")
+                .badKey, "a key with a lease must be at most \(most) bytes; this one has \(key.count)")
         }
     }
 
-    /// `ttl`, in milliseconds; nil if it was not given.
+    /// Returns `ttl` in milliseconds; nil if it is absent.
     func timeToLive(_ parameters: Parameters) throws(Problem) -> Int64? {
         guard let value = parameters[.ttl] else { return nil }
         let bounds = Instant.Span.seconds(1)...Instant.Span.seconds(86_400)
         guard let span = parseSpan(value), bounds.contains(span) else {
-            throw Problem(.badDuration, "ttl is from 1s to 24h, not '\(readable(value))'")
+            throw Problem(.badDuration, "ttl must be from 1s to 24h, not '\(readable(value))'")
                 .with("parameter", .text("ttl"))
         }
         return span.milliseconds
     }
 
     private func leaseID(_ asked: Asked) throws(Problem) -> String {
-        let id = try asked.name("id of a lease")
-        guard !id.isEmpty else { throw Problem(.badRequest, "the id of the lease is empty") }
+        let id = try asked.name("lease id")
+        guard !id.isEmpty else { throw Problem(.badRequest, "the lease id is empty") }
         return id
     }
 
     private func short(_ name: Parameter, _ parameters: Parameters, most: Int) throws(Problem) -> String {
         guard let text = try parameters.text(name) else { return "" }
         guard text.utf8.count <= most else {
-            throw parameters.bad(name, Array(text.utf8.prefix(40)), "has up to \(most) bytes")
+            throw parameters.bad(name, Array(text.utf8.prefix(40)), "must be at most \(most) bytes")
         }
         return text
     }
@@ -126,15 +127,15 @@ extension NativeAPI {
         try heldIfAsked(try lease(action, asked), asked)
     }
 
-    /// The plan of a write that gives something under a lease: with `hold` it is kept for as long as the
-    /// connection stays open.
+    /// Applies the `hold` parameter to a write that grants something under a lease. With `hold`, the lease is
+    /// renewed while the connection stays open.
     func heldIfAsked(_ plan: WritePlan, _ asked: Asked) throws(Problem) -> WritePlan {
         try asked.parameters.demand(.hold, for: .onDisconnect)
         return try asked.parameters.flag(.hold) ? held(plan, asked) : plan
     }
 
-    /// The plan of a write whose answer is the first line of a stream, which keeps what the write gave. There
-    /// is no stream for those who want no body.
+    /// Turns a write into a hold stream, whose first line is the write's response. HEAD requests get no
+    /// stream.
     private func held(_ plan: WritePlan, _ asked: Asked) throws(Problem) -> WritePlan {
         try refuseOnceKey(asked)
         var plan = plan
@@ -151,21 +152,21 @@ extension NativeAPI {
     }
 }
 
-/// A wish to keep what a write gave for as long as the client stays connected.
+/// A request to keep a write's lease alive while the client stays connected.
 public struct HoldPlan: Sendable {
-    /// Whether it ends with the connection; else its time runs out afterwards.
+    /// Whether the lease is revoked on disconnect. Otherwise it expires after its TTL.
     public let endsAtOnce: Bool
 }
 
-/// A question about leases.
+/// A query for one lease or a page of leases.
 public struct LeaseQuery: Sendable {
     static let fingerprint = fnv1a("leases".utf8)
 
-    /// Which; nil: all.
+    /// The lease's ID; nil lists all leases.
     let id: String?
     let withKeys: Bool
     let limit: Int
-    /// Only those after this id.
+    /// Lists only leases after this ID.
     let after: String?
     let link: PageLink
 }

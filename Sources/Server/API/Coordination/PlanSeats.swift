@@ -1,11 +1,11 @@
-// Plans for locks, elections and semaphores.
+// Parsing of lock, election and semaphore requests.
 
 import HTTP
 import Primitives
 import Store
 
 extension NativeAPI {
-    /// What is asked of a lock, an election or a semaphore.
+    /// Plans a lock, election or semaphore request.
     func planSeat(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
         switch route {
         case .acquireLock: return .write(try acquire(.lock, asked))
@@ -38,7 +38,7 @@ extension NativeAPI {
             seat, owner: try text(owner, parameters, most: Store.Limits.nameBytes),
             value: try text(.value, parameters, most: Store.Limits.seatValueBytes))
         if kind == .election, request.owner.isEmpty {
-            throw Problem(.badRequest, "an election needs candidate, the name of who wants to lead")
+            throw Problem(.badRequest, "candidate is required: the name of the client that campaigns")
                 .with("parameter", .text("candidate"))
         }
         if try parameters.choice(.mode, of: Mode.self, words: "write or read") == .read {
@@ -60,13 +60,13 @@ extension NativeAPI {
         return plan
     }
 
-    /// `wait`, in milliseconds. A longer one than can be had is refused, since whoever asks for it would be
-    /// told too early that it was in vain.
+    /// Returns `wait` in milliseconds. A wait above the maximum is rejected rather than shortened, because
+    /// the client would otherwise get a failure earlier than it expects.
     private func seatWait(_ parameters: Parameters) throws(Problem) -> Int64 {
         let most = settings.limits.maximumClaimWait
         guard let wait = try parameters.span(.wait, most: .seconds(1 << 32)) else { return 0 }
         guard wait <= most else {
-            throw Problem(.badDuration, "wait is up to \(most.milliseconds / 3_600_000)h")
+            throw Problem(.badDuration, "wait must be at most \(most.milliseconds / 3_600_000)h")
                 .with("parameter", .text("wait"))
         }
         return wait.milliseconds
@@ -94,7 +94,7 @@ extension NativeAPI {
     private func configure(_ asked: Asked) throws(Problem) -> WritePlan {
         let seat = try seatName(.semaphore, asked)
         guard let permits = try asked.parameters.number(.permits, in: 1...Store.Limits.seatPermits) else {
-            throw Problem(.badRequest, "a semaphore needs permits, how many it has")
+            throw Problem(.badRequest, "permits is required: the semaphore's total number of permits")
                 .with("parameter", .text("permits"))
         }
         return try change(PutSemaphore(seat.name, permits: permits), asked)
@@ -108,7 +108,7 @@ extension NativeAPI {
             limit: try limit(parameters) ?? settings.limits.pageCount, link: PageLink(asked.request))
         if let cursor = parameters[.cursor] {
             guard case .key(let last)? = CursorPosition(cursor, of: query.fingerprint)?.place else {
-                throw parameters.bad(.cursor, cursor, "is what the next member of the same list said")
+                throw parameters.bad(.cursor, cursor, "must be the 'next' value from the same list")
             }
             query.after = String(decoding: last, as: UTF8.self)
         }
@@ -124,14 +124,15 @@ extension NativeAPI {
     func seatName(_ kind: SeatKind, _ asked: Asked) throws(Problem) -> SeatName {
         let name = try asked.name("name of \(kind.article)")
         guard Store.Limits.isName(name) else {
-            throw Problem(.badRequest, "the name of \(kind.article) has 1 to \(Store.Limits.nameBytes) bytes")
+            throw Problem(
+                .badRequest, "the name of \(kind.article) must be 1 to \(Store.Limits.nameBytes) bytes")
         }
         return SeatName(kind, name)
     }
 
     private func token(_ asked: Asked) throws(Problem) -> UInt64 {
         guard let token = try asked.parameters.number(.token, in: 1...(.max)) else {
-            throw Problem(.badRequest, "token is needed: the one that the holder was given")
+            throw Problem(.badRequest, "token is required: the holder's fencing token")
                 .with("parameter", .text("token"))
         }
         return token
@@ -140,7 +141,7 @@ extension NativeAPI {
     private func text(_ name: Parameter, _ parameters: Parameters, most: Int) throws(Problem) -> String {
         guard let text = try parameters.text(name) else { return "" }
         guard text.utf8.count <= most else {
-            throw parameters.bad(name, Array(text.utf8.prefix(40)), "has up to \(most) bytes")
+            throw parameters.bad(name, Array(text.utf8.prefix(40)), "must be at most \(most) bytes")
         }
         return text
     }
@@ -151,7 +152,7 @@ extension NativeAPI {
 }
 
 extension SeatKind {
-    /// The kind in a sentence.
+    /// The kind with its indefinite article, for messages.
     var article: String {
         switch self {
         case .lock: "a lock"
@@ -160,7 +161,7 @@ extension SeatKind {
         }
     }
 
-    /// The first segment of its paths.
+    /// The first path segment of this kind's routes.
     var path: String {
         switch self {
         case .lock: "locks"
@@ -170,16 +171,16 @@ extension SeatKind {
     }
 }
 
-/// A question about locks, elections or semaphores.
+/// A query for locks, elections or semaphores.
 public struct SeatQuery: Sendable {
     let kind: SeatKind
-    /// Which; nil: all whose names begin with the prefix.
+    /// The lock to read; nil lists all whose names start with `prefix`.
     let name: SeatName?
     let prefix: String
     let limit: Int
-    /// Only those after this name.
+    /// Lists only names after this one.
     var after: String?
-    /// Asks only whether it is held with this token.
+    /// If set, the query only checks whether the lock is held with this fencing token.
     var token: UInt64?
     let link: PageLink
 
@@ -195,7 +196,7 @@ public struct SeatQuery: Sendable {
 }
 
 extension WritePlan {
-    /// Whether the answer tells how much time is left of something.
+    /// Whether the response includes a timer's remaining time.
     public var showsTimers: Bool {
         if case .seat = form { true } else { false }
     }

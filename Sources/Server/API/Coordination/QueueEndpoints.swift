@@ -1,4 +1,4 @@
-// Where queues are in the interface, and what can't be done with them in words.
+// Queue routes, their responses and their errors.
 
 import HTTP
 import JSON
@@ -80,13 +80,13 @@ extension RouteEntry {
         }
     }
 
-    /// A message alone is answered as it is, unless JSON is asked for.
+    /// Returns a single message as the raw response body, unless the client accepts only JSON.
     private static func alone(_ reply: Reply<ReceiveMessages>) -> HTTP.Response? {
         guard reply.action.maximum == 1, !reply.wantsJSON, let message = reply.given.items.first else {
             return nil
         }
         var response = HTTP.Response(status: 200, contentType: "application/octet-stream", body: message.body)
-        // Messages are anybody's bytes: a browser must neither guess their type nor run them.
+        // Message bodies are untrusted, so a browser must neither sniff their type nor execute them.
         response.addField("X-Content-Type-Options", "nosniff" as StaticString)
         response.addField("Content-Security-Policy", "sandbox" as StaticString)
         response.addField("Parley-Message-Id", message.id.description)
@@ -98,19 +98,19 @@ extension RouteEntry {
 }
 
 extension NativeAPI {
-    /// Why nothing was changed in a queue, as a problem.
+    /// Converts a rejected queue operation to a problem.
     static func problem(_ refusal: QueueRefusal) -> Problem {
         switch refusal {
         case .notFound(let name):
             Problem(.queueNotFound, "there is no queue '\(name)'").with("queue", .text(name))
         case .receiptExpired(let receipt):
-            Problem(.receiptExpired, "the receipt \(receipt) gives no right to a message any more")
+            Problem(.receiptExpired, "the receipt \(receipt) is no longer valid")
                 .with("receipt", .text(receipt.description))
         case .full(let name, let length):
-            Problem(.queueFull, "the queue '\(name)' has \(length) messages, as many as it takes")
+            Problem(.queueFull, "the queue '\(name)' has reached its limit of \(length) messages")
                 .with("queue", .text(name)).with("max_length", .number(UInt64(length)))
         case .notEmpty(let name):
-            Problem(.queueNotEmpty, "the order of '\(name)' can be changed once it has no messages")
+            Problem(.queueNotEmpty, "the order of '\(name)' can only be changed while the queue is empty")
                 .with("queue", .text(name))
         }
     }

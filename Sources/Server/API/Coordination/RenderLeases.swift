@@ -1,4 +1,4 @@
-// Answers about leases.
+// Responses to lease requests.
 
 public import HTTP
 import JSON
@@ -31,7 +31,7 @@ extension NativeAPI {
         }
     }
 
-    /// The answer to a question about leases.
+    /// Renders one lease or a page of leases.
     func render(
         _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -62,7 +62,7 @@ extension NativeAPI {
         }
     }
 
-    /// Writes a key as an element: text if it is UTF-8, else an object.
+    /// Writes a key as an array element: a string if it is valid UTF-8, otherwise an object.
     private func write(key: [UInt8], to json: inout JSONWriter) {
         if let text = String(validating: key, as: UTF8.self) { return json.string(text) }
         json.beginObject()
@@ -70,7 +70,7 @@ extension NativeAPI {
         json.endObject()
     }
 
-    /// Writes what is held under a lease.
+    /// Writes the locks that are held under a lease.
     private func write(_ held: [Fence], to json: inout JSONWriter) {
         json.name("locks")
         json.beginArray()
@@ -85,10 +85,10 @@ extension NativeAPI {
         if held.count > Self.mostLocks { json.field("more_locks", true) }
     }
 
-    /// The most locks and the like of a lease that an answer shows.
+    /// The maximum number of a lease's locks in a response.
     private static let mostLocks = 1_000
 
-    /// The most keys of a lease that an answer shows.
+    /// The maximum number of a lease's keys in a response.
     private static let mostKeys = 10_000
 
     private func renderList(
@@ -135,10 +135,10 @@ extension NativeAPI {
     }
 }
 
-// MARK: - Streams that hold something
+// MARK: - Hold streams
 
 extension NativeAPI {
-    /// The beginning of a stream that keeps what `outcome` gave: the answer's own body is its first line.
+    /// Turns a write's response into the head of a hold stream. The response body becomes the first line.
     public func renderHold(_ answer: HTTP.Response) -> HTTP.Response {
         var head = answer
         head.setField("Content-Type", "application/x-ndjson")
@@ -146,7 +146,7 @@ extension NativeAPI {
         return head
     }
 
-    /// A line that tells that what is held was renewed.
+    /// Renders the stream line that reports a renewal.
     public func holdLine(lease: String, renewedAt: WallTime, remaining: Int64) -> [UInt8] {
         var json = JSONWriter()
         json.beginObject()
@@ -158,10 +158,10 @@ extension NativeAPI {
         return json.take()
     }
 
-    /// The last line of a stream that the node ends because it stops.
+    /// Renders the last line of a stream that ends because the node shuts down.
     public func byeLine() -> [UInt8] { Array("{\"bye\":\"shutting_down\"}\n".utf8) }
 
-    /// The last line of a stream that ends with a problem.
+    /// Renders the last line of a stream that ends with an error.
     public func errorLine(_ code: ProblemCode, detail: String, context: AnswerContext) -> [UInt8] {
         let body = problem(code, detail: detail, context: context).body
         var line = Array("{\"error\":".utf8)

@@ -1,4 +1,4 @@
-// Answers about locks, elections and semaphores.
+// Responses to lock, election and semaphore requests.
 
 import HTTP
 import JSON
@@ -17,7 +17,8 @@ extension NativeAPI {
         }
         switch outcome {
         case .granted(let grant):
-            // Its own lease began with it. The answer is the same whenever it is told again.
+            // A private lease starts with the grant. Reporting its full TTL keeps a replayed response
+            // identical.
             let left = grant.lease.isPrivate ? grant.lease.terms.timeToLive : nil
             return tell { write(grant, left: left, to: &$0) }
         case .proclaimed(let grant): return tell { write(grant, left: nil, to: &$0) }
@@ -46,11 +47,11 @@ extension NativeAPI {
             return problem(seatProblem(refusal, context), traits: plan.traits, context: context)
         case .waiting:
             return problem(
-                .internal, detail: "the request still waits", traits: plan.traits, context: context)
+                .internal, detail: "the request is still waiting", traits: plan.traits, context: context)
         }
     }
 
-    /// Why something can't be held, as a problem.
+    /// Converts a rejected lock operation to a problem.
     func seatProblem(_ refusal: SeatRefusal, _ context: AnswerContext) -> Problem {
         switch refusal {
         case .held(let block): return problem(block, context)
@@ -62,38 +63,39 @@ extension NativeAPI {
             let detail =
                 seat.kind == .semaphore
                 ? "there is no semaphore '\(seat.name)'"
-                : "nobody holds \(seat.kind.article) '\(seat.name)', nor waits for it"
+                : "\(seat.kind.article) '\(seat.name)' has no holder and no waiters"
             return Problem(seat.kind == .semaphore ? .semaphoreNotFound : .lockNotFound, detail)
                 .with("name", .text(seat.name))
         case .tooManyWaiters(let seat):
             return Problem(
-                .tooManyWaiters, "\(Store.Limits.seatWaiters) requests wait for '\(seat.name)' already"
+                .tooManyWaiters, "\(Store.Limits.seatWaiters) requests are already waiting for '\(seat.name)'"
             ).with("name", .text(seat.name))
         case .tooManyPermits(let seat, let wanted, let permits):
             return Problem(
-                .invalid, "semaphore '\(seat.name)' has \(permits) permits: \(wanted) are never to be had"
+                .invalid,
+                "semaphore '\(seat.name)' has only \(permits) permits, so \(wanted) can never be acquired"
             ).with(
                 "errors",
-                .errors([.init(field: "permits", message: "is more than the semaphore has, \(permits)")]))
+                .errors([.init(field: "permits", message: "exceeds the semaphore's total of \(permits)")]))
         case .leaseEnded(_, let lease): return Self.problem(.leaseNotFound(lease))
         }
     }
 
     private func problem(_ block: SeatBlock, _ context: AnswerContext) -> Problem {
         let name = block.seat.name
-        let place = "place \(block.position) in the queue"
+        let place = "position \(block.position) in the queue"
         var problem: Problem
         switch block.seat.kind {
         case .lock:
-            let holder = block.holder.map { $0.owner.isEmpty ? "somebody" : "'\($0.owner)'" }
-            let state = holder.map { "is held by \($0)" } ?? "stays closed for a while after a lease expired"
+            let holder = block.holder.map { $0.owner.isEmpty ? "an unnamed owner" : "'\($0.owner)'" }
+            let state = holder.map { "is held by \($0)" } ?? "is in its lock delay after a lease expired"
             problem = Problem(.lockHeld, "lock '\(name)' \(state); \(place)")
         case .election:
-            let leader = block.holder.map { "'\($0.owner)' leads" } ?? "nobody leads yet"
+            let leader = block.holder.map { "'\($0.owner)' is the leader" } ?? "there is no leader yet"
             problem = Problem(.electionLost, "election '\(name)': \(leader); \(place)")
         case .semaphore:
             problem = Problem(
-                .noPermits, "semaphore '\(name)' has \(block.available) permits free; \(place)")
+                .noPermits, "semaphore '\(name)' has \(block.available) permits available; \(place)")
         }
         problem = problem.with("name", .text(name))
         var seconds: Int64 = 1
@@ -120,7 +122,7 @@ extension NativeAPI {
         context.timeLeft?(grant.lease.timer)
     }
 
-    /// What a holder is told of what it has.
+    /// Writes a grant for its holder.
     private func write(_ grant: SeatGrant, left: Int64?, to json: inout JSONWriter) {
         switch grant.seat.kind {
         case .lock:
@@ -144,7 +146,7 @@ extension NativeAPI {
         json.field("acquired_revision", grant.revision.rawValue)
     }
 
-    /// What everybody may know of a holder.
+    /// Writes a holder for other clients.
     private func write(holder: SeatGrant, left: Int64?, to json: inout JSONWriter) {
         let isElection = holder.seat.kind == .election
         json.field(isElection ? "candidate" : "owner", holder.owner)
@@ -163,13 +165,13 @@ extension NativeAPI {
 
 // MARK: - Reads
 
-/// How a lock, an election or a semaphore stands at one moment.
+/// A point-in-time snapshot of a lock, election or semaphore.
 struct SeatPicture {
     let seat: SeatName
     let state: SeatState?
-    /// The first of those who hold it.
+    /// The first holders, up to the limit.
     let holders: [SeatGrant]
-    /// The first of those who wait for it.
+    /// The first waiters, up to the limit.
     let queue: [SeatCandidate]
 
     init(of seat: SeatName, in keyspace: borrowing Keyspace, limit: Int) {
@@ -181,7 +183,7 @@ struct SeatPicture {
 }
 
 extension NativeAPI {
-    /// The answer to a question about locks, elections or semaphores.
+    /// Renders the response to a lock, election or semaphore query.
     func render(
         _ query: SeatQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -208,7 +210,7 @@ extension NativeAPI {
         }
     }
 
-    /// How a lock, an election or a semaphore stands, as members of an object.
+    /// Writes a snapshot's fields into the current JSON object.
     func write(_ picture: SeatPicture, _ context: AnswerContext, to json: inout JSONWriter) {
         let (seat, state, holders) = (picture.seat, picture.state, picture.holders)
         json.field("name", seat.name)

@@ -1,4 +1,4 @@
-// Streams that tell how a lock or an election stands: plans, and the bytes of their lines.
+// Watch streams for locks and elections: request parsing and line rendering.
 
 import HTTP
 import JSON
@@ -6,16 +6,16 @@ public import Primitives
 public import Store
 public import WatchProtocol
 
-/// What a stream shows of a lock or an election. Streams with equal views carry the same bytes.
+/// The content of a lock or election stream. Streams with equal views send identical bytes.
 public struct SeatView: Hashable, Sendable {
-    /// The lock or the election.
+    /// The watched lock or election.
     public let seat: SeatName
-    /// How many readers, and how many who wait, are listed at most.
+    /// The maximum number of readers, and of waiters, to list.
     public let limit: Int
-    /// The form.
+    /// The stream format.
     public let format: WatchFormat
 
-    /// Makes the view.
+    /// Creates a view.
     public init(_ seat: SeatName, limit: Int, format: WatchFormat) {
         self.seat = seat
         self.limit = limit
@@ -23,16 +23,16 @@ public struct SeatView: Hashable, Sendable {
     }
 }
 
-/// A stream that tells how a lock or an election stands, first now and then whenever that has changed.
+/// A stream that sends the current state of a lock or election, and then every change.
 public struct SeatWatch: Sendable {
-    /// What it shows.
+    /// The stream's content.
     public let view: SeatView
-    /// After how many states it ends; nil: never.
+    /// The number of states after which the stream ends; nil for no limit.
     public let most: Int?
-    /// After what time it ends; nil: never.
+    /// The time after which the stream ends; nil for no limit.
     public let wait: Instant.Span?
 
-    /// Makes the wish.
+    /// Creates a watch.
     public init(_ view: SeatView, most: Int? = nil, wait: Instant.Span? = nil) {
         self.view = view
         self.most = most
@@ -43,7 +43,7 @@ public struct SeatWatch: Sendable {
 extension NativeAPI {
     func planSeatWatch(_ kind: SeatKind, _ asked: Asked) throws(Problem) -> Plan {
         let parameters = asked.parameters
-        // Each change is written anew for everybody: long lists are for those who ask once.
+        // Every change is sent in full to every watcher, so streams have a lower limit than one-time reads.
         let most = UInt64(settings.limits.pageCount)
         let limit = try parameters.number(.limit, in: 1...most) ?? most
         let view = SeatView(
@@ -64,16 +64,16 @@ extension NativeAPI {
         return traits.flags.contains(.isHead) ? .answer(head) : .seatWatch(head, watch)
     }
 
-    /// How a lock or an election stands, as a piece of a stream: the object that a read of it answers with,
-    /// without what depends on the time of day. An election that nobody has won has the leader `null`.
+    /// Renders a lock's or election's state as a stream item: the object that a read returns, without
+    /// time-dependent fields. An election without a winner has a `null` leader.
     public func line(of view: SeatView, in keyspace: borrowing Keyspace) -> [UInt8] {
         let picture = SeatPicture(of: view.seat, in: keyspace, limit: view.limit)
-        // Without timers: what is left of them changes with every moment, and with every renewal.
+        // Omit timers, because their remaining time changes constantly and with every renewal.
         let context = AnswerContext(revision: keyspace.revision)
         return watchLine("change", view.format) { write(picture, context, to: &$0) }
     }
 
-    /// A sign of life: every change up to a revision was told, or is not told because a later one was.
+    /// Renders a heartbeat: every change up to `revision` has been sent or superseded by a later one.
     public func seatBookmark(_ revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         guard format == .lines else { return Array(": hb\n\n".utf8) }
         return watchLine("bookmark", format) { json in
@@ -82,7 +82,7 @@ extension NativeAPI {
         }
     }
 
-    /// The last piece of a stream that the node ends because it stops.
+    /// Renders the last item of a stream that ends because the node shuts down.
     public func seatBye(_ revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         let bye = watchLine("bye", format) { json in
             json.field("bye", "shutting_down")

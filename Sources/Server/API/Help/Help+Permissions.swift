@@ -1,8 +1,9 @@
-// The least permissions that the examples of each help text need. Tests/EndToEnd/help.sh runs the examples as
-// a user with exactly these.
+// The minimum permissions that each help topic's examples need. Tests/EndToEnd/help.sh runs the examples as a
+// user with exactly these.
 
 extension Help {
-    /// The text, followed by its permissions if it has examples. The cheat sheet's topic is empty.
+    /// Returns `text`, followed by its permissions if it has examples. The cheat sheet's topic is the empty
+    /// string.
     static func withPermissions(_ text: String, topic: String) -> String {
         guard let grants = permissions[topic] else { return text }
         let extra = text.contains("(admin)") ? "Lines marked (admin) also need admin=cluster.\n" : ""

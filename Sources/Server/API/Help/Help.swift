@@ -1,6 +1,6 @@
 // The texts of / and /help. The lines can be pasted into a shell once P is set.
 
-/// Texts for people with curl.
+/// Plain-text help for curl users.
 enum Help {
     static func cheatSheet(_ settings: NativeAPI.Settings) -> String {
         """
@@ -9,49 +9,49 @@ enum Help {
         P=\(settings.advertisedURL)
         curl -X PUT $P/kv/config/db -d host=db1                   # store a value: any bytes, any type
         curl $P/kv/config/db                                      # read it
-        curl -i $P/kv/config/db                                   # with its ETag: the revision
+        curl -i $P/kv/config/db                                   # with its revision as the ETag
         curl "$P/kv/config/db?meta&pretty"                        # as JSON with its revisions
         curl -X PUT -H 'If-None-Match: *' $P/kv/once -d 1         # create, never overwrite
         curl -X PUT -H 'If-Match: "2"' $P/kv/config/db -d host=db2   # only if still at revision 2
-        curl -X POST "$P/kv/hits?op=incr&by=1"                    # count
+        curl -X POST "$P/kv/hits?op=incr&by=1"                    # increment a counter
         curl -X DELETE $P/kv/config/db                            # delete
         curl "$P/kv/config/db?history"                            # all versions
-        curl "$P/kv/config/db?rev=2"                              # as it was
+        curl "$P/kv/config/db?rev=2"                              # the value at revision 2
         curl "$P/kv/config/db?wait=60s&after=2"                   # wait for a change
-        curl -N "$P/watch?prefix=config/"                         # every change, as it happens
-        curl -N "$P/watch?prefix=config/&snapshot"                # what there is, then every change
-        curl "$P/watch?key=config/db&from=2&max=1&wait=30s"       # the next change from a revision on
+        curl -N "$P/watch?prefix=config/"                         # stream every change
+        curl -N "$P/watch?prefix=config/&snapshot"                # the current keys, then every change
+        curl "$P/watch?key=config/db&from=2&max=1&wait=30s"       # the first change at or after a revision
         curl "$P/kv?prefix=config/"                               # list
         curl "$P/kv?prefix=config/&keys&limit=10"                 # keys only, a page at a time
-        curl "$P/kv?delimiter=/"                                  # like a folder
-        curl "$P/kv?prefix=config/&count"                         # how many
-        curl -H 'Accept: application/x-ndjson' "$P/kv" > backup.ndjson   # everything, one line a key
-        curl $P/kv --data-binary @backup.ndjson                   # and back
-        curl -o all.parley $P/snapshots/latest                    # everything, for parley restore (admin)
-        curl -X DELETE "$P/kv?prefix=tmp/"                        # delete many at once
-        curl $P/txn --json '{"if":[{"key":"a","absent":true}],"then":[{"put":{"key":"a","value":"1"}}]}'   # all or nothing
-        curl -X POST "$P/leases?ttl=30s&id=web1" ; curl -X POST $P/leases/web1/renew   # a lease, once more
-        curl -X PUT "$P/kv/alive/web1?lease=web1" -d up           # a key that ends with the lease
-        curl -sN -X POST "$P/leases?ttl=10s&hold&id=web2"         # a lease for as long as curl runs
-        curl -X PUT "$P/kv/code?ttl=60s" -d 1234                  # a key for a minute
-        curl $P/queues/mail -d hello ; curl -i -X POST "$P/queues/mail/receive?wait=20s"   # a queue of messages
-        curl -X POST "$P/barriers/start/arrive?member=$HOSTNAME&parties=3&wait=60s"        # wait for each other
+        curl "$P/kv?delimiter=/"                                  # like a directory listing
+        curl "$P/kv?prefix=config/&count"                         # count keys
+        curl -H 'Accept: application/x-ndjson' "$P/kv" > backup.ndjson   # export, one line per key
+        curl $P/kv --data-binary @backup.ndjson                   # import
+        curl -o all.parley $P/snapshots/latest                    # full backup, for parley restore (admin)
+        curl -X DELETE "$P/kv?prefix=tmp/"                        # delete a range
+        curl $P/txn --json '{"if":[{"key":"a","absent":true}],"then":[{"put":{"key":"a","value":"1"}}]}'   # a transaction
+        curl -X POST "$P/leases?ttl=30s&id=web1" ; curl -X POST $P/leases/web1/renew   # grant and renew a lease
+        curl -X PUT "$P/kv/alive/web1?lease=web1" -d up           # a key that expires with the lease
+        curl -sN -X POST "$P/leases?ttl=10s&hold&id=web2"         # keep a lease alive while curl runs
+        curl -X PUT "$P/kv/code?ttl=60s" -d 1234                  # a key that expires in a minute
+        curl $P/queues/mail -d hello ; curl -i -X POST "$P/queues/mail/receive?wait=20s"   # a message queue
+        curl -X POST "$P/barriers/start/arrive?member=$HOSTNAME&parties=3&wait=60s"        # wait at a barrier
         T=$(curl -sf -X POST "$P/locks/cron/acquire?owner=me&ttl=60s" | jq .token)   # a lock and its fencing token
-        curl -N "$P/locks/cron/watch" ; curl -N "$P/elections/scheduler/watch"   # who has it, as that changes
+        curl -N "$P/locks/cron/watch" ; curl -N "$P/elections/scheduler/watch"   # watch the holder or leader
         curl "$P/locks/cron?pretty" ; curl -X POST "$P/locks/cron/release?token=$T"
-        curl "$P/kv/config/db?consistency=stale"                  # from this node's copy, without a quorum
-        curl $P/cluster?pretty                                    # the cluster
-        curl $P/members ; curl $P/leader                          # who is there, who leads
-        curl -X DELETE $P/members/n3                              # send a member away (admin)
+        curl "$P/kv/config/db?consistency=stale"                  # from this node's replica, without a quorum
+        curl $P/cluster?pretty                                    # cluster status
+        curl $P/members ; curl $P/leader                          # the members and the leader
+        curl -X DELETE $P/members/n3                              # remove a member (admin)
         curl "$P/leader?here"                                     # 200 only on the leader, for load balancers
-        curl -X POST "$P/leader/transfer?to=n2"                   # move leadership (admin)
-        curl "$P/spec/raft?pretty" ; curl -N "$P/transitions?algorithm=raft"   # an algorithm, and its steps
-        curl $P/state                                             # this node as a process
+        curl -X POST "$P/leader/transfer?to=n2"                   # transfer leadership (admin)
+        curl "$P/spec/raft?pretty" ; curl -N "$P/transitions?algorithm=raft"   # an algorithm and its transitions
+        curl $P/state                                             # this node's state
         curl $P/messages/n2 -d hello ; curl "$P/inbox/n1?wait=10s&ack=auto"   # messages between nodes
-        curl "$P/broadcast?abstraction=atomic" -d hello           # to every node's inbox, in one order
-        curl $P/events/deploy -d v42 ; curl -N "$P/events?topic=deploy&wait=1h"   # news that need no leader
+        curl "$P/broadcast?abstraction=atomic" -d hello           # to every node's inbox, in total order
+        curl $P/events/deploy -d v42 ; curl -N "$P/events?topic=deploy&wait=1h"   # events that need no leader
         curl "$P/readyz?verbose" ; curl $P/metrics                # probes and metrics
-        curl $P/alerts.yaml ; curl $P/dashboard.json              # rules for Prometheus, a dashboard for Grafana
+        curl $P/alerts.yaml ; curl $P/dashboard.json              # Prometheus alert rules, a Grafana dashboard
 
         More: /help, /help/{topic}, /problems, /openapi.json; in a browser: /ui/
 
@@ -61,27 +61,27 @@ enum Help {
     static var overview: String {
         "Topics, each at /help/{topic}:\n\n"
             + topics.map { "  \($0.name)\n" }.joined()
-            + "\nEvery error names its code; /problems/{code} explains it.\n"
+            + "\nEvery error has a code, which /problems/{code} explains.\n"
     }
 
     static let topics: [(name: String, text: String)] = [
         (
             "consistency",
             """
-            Reads are linearizable unless asked otherwise: they see every write that was completed before the
-            read began, on any node. That needs a majority.
+            Reads are linearizable by default: on any node, a read sees every write that completed before the read
+            began. This needs a quorum.
 
-            consistency=stale          this node's copy; answers without a majority
-            max_lag=2s                 stale, but 503 too_stale if the copy may be older, or nobody knows how old
-                                       it is, as after a start without a leader
-            max_lag=2s&or=linearizable stale if fresh enough, else linearizable
-            min_revision=45            wait until this node has applied revision 45 (give it the Parley-Revision
-                                       of your last answer, and you read your own writes on every node)
-            rev=45                     the past: 410 if compacted, 400 if not reached yet
-            at=2026-11-22T10:00:00Z    the last revision not after that; Parley-Revision-Time tells when it was
+            consistency=stale          read this node's replica; works without a quorum
+            max_lag=2s                 stale, but 503 too_stale if the replica may be older or its age is unknown,
+                                       as after a start without a leader
+            max_lag=2s&or=linearizable stale if fresh enough, otherwise linearizable
+            min_revision=45            wait until this node has applied revision 45 (pass the Parley-Revision of
+                                       your last response to read your own writes on every node)
+            rev=45                     read a past revision: 410 if compacted, 400 if not reached yet
+            at=2026-11-22T10:00:00Z    the last revision at or before that time; Parley-Revision-Time has its time
 
-            Parley-Consistency tells what was given, Parley-Lag-Ms how old a stale copy may be. What a node tells
-            about itself and the cluster (/state, /members, /leader, ...) is stale unless you ask otherwise.
+            Parley-Consistency reports the level that was used, and Parley-Lag-Ms the maximum age of a stale read.
+            Node and cluster status (/state, /members, /leader, ...) is stale by default.
 
             """
         ),
@@ -89,43 +89,43 @@ enum Help {
             "writes",
             """
             2xx  applied; the body has the revision
-            4xx  not applied, and it will not be
+            4xx  not applied, and never will be
             503  not applied; try again
-            504  nobody knows yet: it may have been applied or may yet be
+            504  outcome unknown: it may have been applied, or may still be
 
-            Every problem says so: "applied" is "no" or "unknown", "retry" is "safe", "no" or
-            "with_idempotency_key". Conditions (If-Match, If-None-Match: *, if_rev=, if_absent) make a repeat safe.
-            timeout=5s is how long the node tries. A node that does not lead passes a write on; redirect=1 makes it
-            answer 307 instead, forward=never 421.
+            Every error reports this: "applied" is "no" or "unknown", and "retry" is "safe", "no" or
+            "with_idempotency_key". Conditions (If-Match, If-None-Match: *, if_rev=, if_absent) make a retry safe.
+            timeout=5s limits how long the node tries. A follower forwards writes to the leader; with redirect=1 it
+            returns 307 instead, and with forward=never 421.
 
             """
         ),
         (
             "waiting",
             """
-            wait=30s&after=45 on a key or a list holds the answer back until something there changes after revision
-            45. If nothing does, the answer is 304 at the end of the wait. On a key, If-None-Match works like after.
-            wait=30s&after=0 waits for a key to be made.
+            wait=30s&after=45 on a key or a list is a long poll: it returns when something there changes after
+            revision 45, or with 304 at the end of the wait. On a key, If-None-Match works like after.
+            wait=30s&after=0 waits for a key to be created.
 
             """
         ),
         (
             "watching",
             """
-            curl -N "$P/watch?prefix=config/"        one line a revision: {"revision":44,"time":...,"events":[...]}
+            curl -N "$P/watch?prefix=config/"        one line per revision: {"revision":44,"time":...,"events":[...]}
             curl -N -H 'Accept: text/event-stream' "$P/watch?prefix="          the same for browsers (EventSource)
-            curl -N $P/watch --json '{"watches":[{"id":"x","prefix":"a/"},{"id":"y","key":"b"}]}'    many at once
+            curl -N $P/watch --json '{"watches":[{"id":"x","prefix":"a/"},{"id":"y","key":"b"}]}'    several ranges
 
-            key=, prefix=, or start= and end=; only=put|delete, keys (no values), prev (what was there before).
-            from=44          begin with that revision, past or to come; without it: what comes now
-            snapshot         begin with the present items; a bookmark with snapshot_end closes them
-            max=1&wait=30s   end after so many revisions, or that long
-            bookmarks=10s    {"bookmark":99}: everything up to 99 was told
+            key=, prefix=, or start= and end=; only=put|delete, keys (no values), prev (the previous value).
+            from=44          start at that revision, past or future; the default is the next change
+            snapshot         start with the current items, followed by a bookmark with snapshot_end
+            max=1&wait=30s   end after that many revisions, or that much time
+            bookmarks=10s    {"bookmark":99} means that everything up to revision 99 has been sent
 
-            To go on after a break, on any node: from= the revision behind the last line or bookmark, or
-            Last-Event-ID. "more":true means that the revision goes on in the next line: only a line without it
-            counts. If history was dropped the answer is 410 compacted, or the last line is an error; its
-            first_revision is the first that can be had, snapshot begins anew. Who reads slowly slows nobody.
+            To resume on any node, set from= to the revision after the last line or bookmark, or send Last-Event-ID.
+            "more":true means that the revision continues in the next line, so resume only from a line without it.
+            If the history was compacted, the response is 410 compacted or the last line is an error. Its
+            first_revision is the oldest available; or start over with snapshot. A slow client delays no others.
 
             """
         ),
@@ -134,22 +134,22 @@ enum Help {
             """
             prefix=a/ or start=a&end=b; keys (no values), count, delimiter=/, since=45 (modified after),
             sort=key|revision|create|version|value, order=asc|desc, limit=100 (up to 10000).
-            If there is more, "next" is the cursor= of the next page; all pages of a cursor show one revision.
-            Accept: application/x-ndjson gives one line a key, and without limit all of them.
+            If there are more keys, pass "next" as cursor= for the next page. All pages show the same revision.
+            Accept: application/x-ndjson returns one line per key, and all keys if there is no limit.
 
             """
         ),
         (
             "history",
             """
-            at=2026-11-22T10:00:00Z    on a key, its history or a list: as it was then (RFC 3339, Z or an offset)
-            GET /kv/a?history          every version and deletion, with its time; to rev= or at= if given
+            at=2026-11-22T10:00:00Z    read a key, its history or a list as of that time (RFC 3339, Z or an offset)
+            GET /kv/a?history          every version and deletion with its time, up to rev= or at= if set
             GET /diff?prefix=a/&from=17&to=42
-                                       what was added, changed, deleted; from and to are revisions or instants
-            GET /compaction            how much history is kept, and from when on
+                                       added, changed and deleted keys; from and to are revisions or times
+            GET /compaction            the history retention limits, and where the history starts
             PATCH /compaction?max_age=1h&min_revisions=1000&max_revisions=100000&max_bytes=268435456
-                                       changes that for the whole cluster; what is not named stays
-            POST /compact?keep=1000    drops history now
+                                       changes the limits for the whole cluster; omitted ones are unchanged
+            POST /compact?keep=1000    compacts the history now
 
             """
         ),
@@ -161,68 +161,69 @@ enum Help {
 
             if      guards, all of which must hold: a key's value, revision, create_revision or version, bare or as
                     {"gt":3} (eq, ne, lt, le, gt, ge); absent or exists; the count of a prefix, or start and end
-                    {"lock":"deploy","token":51}: it is held with that token; so are election and semaphore
-                    {"key":"a","lease":"web1"}, "" for none; {"lease":"web1","exists":true}
-            then    what is done if they do: put, get, delete, incr, txn (nested), and for queues enqueue and ack
-            else    what is done otherwise; without it the answer is 412 txn_failed with failed_guards
+                    {"lock":"deploy","token":51}: the lock is held with that token; likewise election, semaphore
+                    {"key":"a","lease":"web1"}, "" for no lease; {"lease":"web1","exists":true}
+            then    operations to run if they hold: put, get, delete, incr, txn (nested); for queues enqueue and ack
+            else    operations to run otherwise; without it the response is 412 txn_failed with failed_guards
 
-            A put takes ttl, lease or keep_lease. All guards see the state before. All writes carry one revision and
-            change a key once; a get sees what the operations before it have written. ?dry_run changes nothing and
-            tells what would be.
+            A put accepts ttl, lease or keep_lease. Guards see the state before the transaction. All writes share one
+            revision, and each key may be written only once. A get sees the writes of the operations before it.
+            ?dry_run returns the result without changing anything.
 
             """
         ),
         (
             "leases",
             """
-            curl -X POST "$P/leases?ttl=30s&id=web1"              a lease; without id= it is given one
-            curl -X PUT "$P/kv/alive/web1?lease=web1" -d up       a key that ends with it
-            curl -X POST "$P/leases/web1/renew"                   its time begins again; ttl=1m: another time
-            curl "$P/leases/web1?keys" ; curl $P/leases           what is left of it, and its keys; all leases
-            curl -X DELETE $P/leases/web1                         end it now, with its keys
-            curl -X PUT "$P/kv/code?ttl=60s" -d 1234              a key with a lease of its own
+            curl -X POST "$P/leases?ttl=30s&id=web1"              grant a lease; without id= one is generated
+            curl -X PUT "$P/kv/alive/web1?lease=web1" -d up       a key that expires with the lease
+            curl -X POST "$P/leases/web1/renew"                   restart its TTL; ttl=1m changes the TTL
+            curl "$P/leases/web1?keys" ; curl $P/leases           its remaining time and keys; all leases
+            curl -X DELETE $P/leases/web1                         revoke it and delete its keys
+            curl -X PUT "$P/kv/code?ttl=60s" -d 1234              a key with its own lease
 
-            ttl is from 1s to 24h. The leader measures it, and a lease ends a moment after its time and never
-            before; a leader that was restarted may prolong it. All keys of leases that end together are deleted at one
-            revision; with on_expire=release they stay instead, under no lease. A write takes a key from its
-            lease unless it says keep_lease, lease or ttl.
+            ttl is from 1s to 24h. The leader tracks it. A lease expires shortly after its TTL and never before; a
+            leader restart may extend it. The keys of leases that expire together are deleted in one revision; with
+            on_expire=release they are detached from the lease instead. A write detaches a key from its lease unless
+            it sets keep_lease, lease or ttl.
 
-            curl -sN -X POST "$P/leases?ttl=10s&hold&id=web2"     keeps it while curl runs: a line a renewal
-            curl -sN "$P/leases/web1/hold"                        the same for one that there is
+            curl -sN -X POST "$P/leases?ttl=10s&hold&id=web2"     keep it alive while curl runs; a line per renewal
+            curl -sN "$P/leases/web1/hold"                        the same for an existing lease
 
-            When the client is gone the lease's time runs out; on_disconnect=revoke ends it at once. A stream ends
-            with an error line if the lease has ended, or could not be renewed in time.
+            After the client disconnects, the lease expires with its TTL; on_disconnect=revoke revokes it at once. The
+            stream ends with an error line if the lease has ended or could not be renewed in time.
 
             """
         ),
         (
             "queues",
             """
-            curl $P/queues/mail -d hello                                  enqueue; the first message makes the queue
+            curl $P/queues/mail -d hello                                  enqueue; the first message creates the queue
             curl "$P/queues/mail?priority=9&delay=5s&ttl=1h&dedupe=order-17" -d hello
-            curl -i -X POST "$P/queues/mail/receive?wait=20s"             one, raw, with Parley-Receipt; 204: none
+            curl -i -X POST "$P/queues/mail/receive?wait=20s"             one, raw, with Parley-Receipt; 204 if none
             curl -X POST "$P/queues/mail/receive?max=10&visibility=1m"    several, as JSON
-            curl -X POST "$P/queues/mail/ack?receipt=$R"                  done; nack gives it back, extend keeps it
-            curl $P/queues/mail                                           how many: ready, in_flight, delayed, dead
+            curl -X POST "$P/queues/mail/ack?receipt=$R"                  done; nack requeues it, extend adds time
+            curl $P/queues/mail                                           counts: ready, in_flight, delayed, dead
             curl -X PUT $P/queues/mail --json '{"max_attempts":5,"dead_letter":"mail-dead","order":"priority"}'
 
-            A message belongs to its receiver for its visibility (30s unless said otherwise). What is not acknowledged
-            by then comes again, in its old place and with another receipt: every message at least once, in the order
-            of the log. The old receipt is 409 receipt_expired. peek looks, DELETE .../messages removes all.
+            A received message is hidden from other consumers for its visibility timeout (30s by default). If it is not
+            acknowledged by then, it is redelivered at its original position with a new receipt, and the old receipt
+            gets 409 receipt_expired. Delivery is at least once, in log order. peek reads messages without receiving
+            them, and DELETE .../messages purges the queue.
 
             """
         ),
         (
             "barriers",
             """
-            curl -X POST "$P/barriers/start/arrive?member=w1&parties=3&wait=60s"   answered when all three are there
-            curl -X PUT "$P/barriers/start?parties=3&ttl=10m&generations=once"     open for ever, once all were
-            curl -X POST "$P/barriers/start/leave?member=w1&wait=60s"              answered when all have left
-            curl -X POST $P/barriers/start/reset ; curl $P/barriers/start          anew; who is there
+            curl -X POST "$P/barriers/start/arrive?member=w1&parties=3&wait=60s"   returns when all three have arrived
+            curl -X PUT "$P/barriers/start?parties=3&ttl=10m&generations=once"     stays open after the first release
+            curl -X POST "$P/barriers/start/leave?member=w1&wait=60s"              returns when all have left
+            curl -X POST $P/barriers/start/reset ; curl $P/barriers/start          reset; list the arrivals
 
-            200 released: all have arrived; index is the place in the order of arrival. 202: the wait is over, the
-            arrival stays; come again as the same member. 409 barrier_broken: the lease= of one ended, or somebody
-            reset or deleted it. A client that goes while it waits takes its arrival back.
+            200 released: all parties have arrived; index is your position in arrival order. 202: the wait timed out,
+            but the arrival is kept; retry as the same member. 409 barrier_broken: a member's lease= ended, or the
+            barrier was reset or deleted. A client that disconnects while waiting withdraws its arrival.
 
             """
         ),
@@ -230,19 +231,19 @@ enum Help {
             "tasks",
             """
             curl $P/tasks --json '{"kind":"thumb","payload":{"f":"a.png"}}'       also priority, delay_ms, run_at,
-                                      max_attempts, timeout_ms, labels, dedupe, and after: ["t-7"] to come after it
-            curl $P/tasks --json '{"tasks":[{"kind":"a","name":"x"},{"kind":"b","after":["x"]}]}'    all, or none
-            curl -X POST "$P/tasks/claim?worker=$HOSTNAME&kinds=thumb&wait=30s"   one; max=10: several; 204: none
-            curl -X POST "$P/tasks/t-7/heartbeat?token=9"                         within timeout_ms (30s); progress too
-            curl -X POST "$P/tasks/t-7/complete?token=9" -d result                fail: later again; release: at once
-            curl "$P/tasks/t-7?wait=60s" ; curl "$P/tasks?state=failed"           answered when it is finished
-            curl -N $P/tasks/watch                                                each step of each task as it happens
-            curl -X PUT "$P/workers/w1?ttl=30s&capacity=4&labels=gpu"             its tasks go back when its lease ends
+                                      max_attempts, timeout_ms, labels, dedupe, and after: ["t-7"] for dependencies
+            curl $P/tasks --json '{"tasks":[{"kind":"a","name":"x"},{"kind":"b","after":["x"]}]}'    an atomic batch
+            curl -X POST "$P/tasks/claim?worker=$HOSTNAME&kinds=thumb&wait=30s"   one; max=10: several; 204 if none
+            curl -X POST "$P/tasks/t-7/heartbeat?token=9"                         within timeout_ms (30s); also progress
+            curl -X POST "$P/tasks/t-7/complete?token=9" -d result                fail: retry later; release: retry now
+            curl "$P/tasks/t-7?wait=60s" ; curl "$P/tasks?state=failed"           wait until it finishes; list tasks
+            curl -N $P/tasks/watch                                                stream every task's state changes
+            curl -X PUT "$P/workers/w1?ttl=30s&capacity=4&labels=gpu"             requeues its tasks if its lease ends
 
-            A claim has a token; with any other than that of the present claim everything is 409 not_holder, so a task
-            is completed once. What fails is tried again after 1s, 2s, 4s ... up to 5m, max_attempts (3) times, and is
-            kept as failed then. Finished tasks are kept for an hour, the newest 100,000 of them, 128 MiB.
-            parley worker --kinds thumb -- ./make-thumb does all that: the payload is on the command's input.
+            Each claim has a token. Any token but the current one gets 409 not_holder, so a task is completed only once.
+            A failed task is retried after 1s, 2s, 4s ... up to 5m. After max_attempts (3) attempts it stays failed.
+            Finished tasks are kept for an hour, limited to the newest 100,000 and 128 MiB.
+            parley worker --kinds thumb -- ./make-thumb does all of this, and passes the payload on standard input.
 
             """
         ),
@@ -250,12 +251,12 @@ enum Help {
             "schedules",
             """
             curl -X PUT $P/schedules/backup --json '{"cron":"30 4 * * mon-fri","task":{"kind":"backup"}}'
-            curl $P/schedules/backup ; curl $P/schedules          when it is due next, and what it added last
-            curl -X DELETE $P/schedules/backup                    the tasks that it added stay
+            curl $P/schedules/backup ; curl $P/schedules          the next run time, and the last task created
+            curl -X DELETE $P/schedules/backup                    existing tasks are kept
 
             Five fields as in crontab(5), in UTC: minute, hour, day of month, month, day of week; or @hourly, @daily,
-            @weekly, @monthly, @yearly. Of several times that were missed only the latest is made up for. With
-            "overlap":"skip" there is no new task while the last one is not finished.
+            @weekly, @monthly, @yearly. If several runs were missed, only the latest one is run. With
+            "overlap":"skip", no task is created while the previous one is unfinished.
 
             """
         ),
@@ -264,18 +265,18 @@ enum Help {
             """
             J=$(curl -s $P/jobs --json '{"split":{"range":[0,1000],"size":100},"combine":"sum"}' | jq -r .id)
                                       or "parts":["a","b"]; quorum, timeout_ms, backup_after_ms, max_attempts
-            curl -X POST "$P/jobs/$J/parts/claim?worker=$HOSTNAME&wait=30s"       a part; 204: none; 409: job_finished
-            curl -X POST "$P/jobs/$J/parts/3?token=9" -d 42                       its result, which is JSON
+            curl -X POST "$P/jobs/$J/parts/claim?worker=$HOSTNAME&wait=30s"       a part; 204 if none; 409 job_finished
+            curl -X POST "$P/jobs/$J/parts/3?token=9" -d 42                       submit its result, as JSON
             curl -X POST "$P/jobs/$J/parts/3/heartbeat?token=9"                   within timeout_ms (30s); fail, release
-            curl "$P/jobs/$J?wait=60s" ; curl -X DELETE $P/jobs/$J                answered when it is finished; call it off
+            curl "$P/jobs/$J?wait=60s" ; curl -X DELETE $P/jobs/$J                wait until it finishes; cancel it
 
-            Many workers finish a job together. When no part is open, one that somebody has had for long is given to a
-            second worker: the first result stays, a later one is 409 part_done. quorum: all, majority or how many parts
-            have to be done; the rest is called off. A part that failed max_attempts (3) times fails the job.
+            A job is split into parts for many workers. When no part is unclaimed, a slow part is also given to a second
+            worker: the first result wins, and a later one gets 409 part_done. quorum is all, majority or the number of
+            parts that must finish; the rest are cancelled. A part that fails max_attempts (3) times fails the job.
 
-            combine=sum|min|max   of numbers, without rounding      concat   arrays, or strings, in the order of the parts
-            combine=count         how many are not null             merge    members of objects, later parts win
-            combine=none          a list with a place for each      vote     the most frequent value, then the first
+            combine=sum|min|max   of numbers, without rounding      concat   arrays or strings, in part order
+            combine=count         the number of non-null results    merge    members of objects; later parts win
+            combine=none          a list with one entry per part    vote     the most frequent value; the first on a tie
 
             """
         ),
@@ -283,19 +284,19 @@ enum Help {
             "groups",
             """
             curl -X PUT "$P/groups/g?partitions=64&strategy=sticky"               or consistent_hash, round_robin
-            curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold"              a line with each new assignment
+            curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold"              one line per new assignment
             curl -N -X POST "$P/groups/g/join?worker=$HOSTNAME&hold&lease=l-9"    reconnect, with the first line's lease
-            curl -X POST "$P/groups/g/join?worker=w1&ttl=30s"                     without hold: the present one
+            curl -X POST "$P/groups/g/join?worker=w1&ttl=30s"                     without hold: the current assignment
             curl "$P/groups/g/assignment?worker=w1&after=812&wait=10s"            the next one, after generation 812
-            curl -X POST "$P/groups/g/sync?worker=w1&generation=817"              I have stopped what is not in it
-            curl $P/groups/g ; curl "$P/groups/g?wait=10s"                        who owns what; once nothing moves
+            curl -X POST "$P/groups/g/sync?worker=w1&generation=817"              confirm that revoked work has stopped
+            curl $P/groups/g ; curl "$P/groups/g?wait=10s"                        owners; wait until rebalancing ends
             curl -X POST "$P/groups/g/leave?worker=w1"                            after all work has stopped
 
-            Every partition has one owner at a time. One that is to move is first missing from its owner's assignment;
-            the next member gets it when the owner has said sync, has left, or is gone: silent for its ttl, or without
-            sync for revocation= (30s). join and sync begin the ttl anew; who is 404 not_a_member stops all work.
-            tokens tells for each of the partitions since which generation it is owned: newer than all before. Give it
-            to what the work changes, or ask: curl "$P/groups/g/check?partition=3&token=817"     412 fence_stale
+            Each partition has one owner at a time. To move, it is first removed from its owner's assignment. The next
+            member gets it once the owner has called sync, has left, or is evicted: for being silent for its ttl, or for
+            not calling sync within revocation= (30s). join and sync restart the ttl. On 404 not_a_member, stop all work.
+            tokens has a fencing token per partition: the generation in which its ownership began. Pass it to the systems
+            that the work changes, or check it: curl "$P/groups/g/check?partition=3&token=817"     412 fence_stale
             A join with hold and no lease replaces a member of that name, which gets member_fenced and must stop.
 
             """
@@ -303,20 +304,20 @@ enum Help {
         (
             "locks",
             """
-            curl -X POST "$P/locks/deploy/acquire?owner=me&ttl=30s&wait=1m"    mode=read: together with other readers
-            curl -X POST "$P/locks/deploy/renew?token=51"                      within the ttl, or it is lost
+            curl -X POST "$P/locks/deploy/acquire?owner=me&ttl=30s&wait=1m"    mode=read: shared with other readers
+            curl -X POST "$P/locks/deploy/renew?token=51"                      within the ttl, or the lock is lost
             curl -X POST "$P/locks/deploy/release?token=51"
             curl "$P/locks/deploy/check?token=51"                              412 fence_stale once it is lost
-            curl -N "$P/locks/deploy/watch"                                    how it stands, and each change
+            curl -N "$P/locks/deploy/watch"                                    the current state, then each change
 
-            Who asks waits in the order of the log, and nobody overtakes: a reader waits behind a writer that waits.
-            wait=0, the default, is answered at once with 409. A lock is held under a lease of its own, or under
-            lease=ID with everything else that is. token grows with each grant: give it to what the lock protects,
-            which refuses any that is older. A lock alone does not stop a holder that slept through its lease.
-            Keys and queues look at tokens themselves:
+            Waiters are served strictly in log order, so a reader queues behind a waiting writer. With wait=0, the
+            default, a busy lock returns 409 at once. A lock is held under its own lease, or under a shared one with
+            lease=ID. The fencing token increases with each grant: pass it to the protected resource, which must reject
+            older tokens. A lock alone cannot stop a holder that was paused past the end of its lease.
+            Keys and queues can check fencing tokens themselves:
             curl -X PUT "$P/kv/report?fence=deploy:51" -d done                 or the header Parley-Fence: deploy=51
 
-            Elections are the same with a value and priorities, semaphores with permits:
+            Elections work the same way with a value and priorities, and semaphores with permits:
             curl -X POST "$P/elections/scheduler/campaign?candidate=me&value=http://me:80&wait=1h"
             curl $P/elections/scheduler ; curl -N "$P/elections/scheduler/watch"
             curl -X PUT "$P/semaphores/gpu?permits=2" ; curl -X POST "$P/semaphores/gpu/acquire?permits=1&wait=1m"
@@ -326,47 +327,47 @@ enum Help {
         (
             "messages",
             """
-            curl $P/messages/n2 -d hello                                   to one node
-            curl -X PUT "$P/participants/me?ttl=1h"                        an inbox for your process, at this node
-            curl $P/messages/me -d hello                                   to it, from any node
+            curl $P/messages/n2 -d hello                                   send to one node
+            curl -X PUT "$P/participants/me?ttl=1h"                        create your own inbox on this node
+            curl $P/messages/me -d hello                                   send to it, from any node
             curl $P/messages --json '{"to":["n2","n3"],"body":"hello"}'    to several; "*" is all others
             curl $P/messages --json '[{"to":"n2","body":"1"},{"to":"n2","body":"2"}]'   up to 1,000 in one request
-            curl --location-trusted "$P/inbox/me?wait=10s&ack=auto"        read and take out: other nodes redirect
-            curl --location-trusted "$P/inbox/n2"                          look only
-            curl -N --location-trusted "$P/inbox/me/stream"                each as it comes, a line each
-            curl --location-trusted -X POST "$P/inbox/n2/ack?upto=ID"      take out all up to a message
-            curl "$P/messages/n2?delivery=reliable&ordering=fifo" -d one   in the order in which they are sent
-            curl $P/messages/ID                                            what became of it: sent, delivered, acked
+            curl --location-trusted "$P/inbox/me?wait=10s&ack=auto"        read and remove; other nodes redirect
+            curl --location-trusted "$P/inbox/n2"                          read without removing
+            curl -N --location-trusted "$P/inbox/me/stream"                stream, one line per message
+            curl --location-trusted -X POST "$P/inbox/n2/ack?upto=ID"      remove all up to a message
+            curl "$P/messages/n2?delivery=reliable&ordering=fifo" -d one   deliver in sending order
+            curl $P/messages/ID                                            its status: sent, delivered, acked
 
-            delivery=unreliable   sent once: may be lost, come twice or late
-            delivery=stubborn     sent until ttl is over or it is taken: comes at least once, and perhaps again
-            delivery=reliable     sent until it is acknowledged: comes once while both processes live (the default)
-            delivery=logged       kept by a majority of nodes until it is taken, for 24h unless ttl says otherwise
-            ordering=fifo         after all that this node has sent there before; for reliable messages
-            ordering=total        one order for all recipients: that of the log, so it means delivery=logged
-            key=K                 sent again under that key, it comes once; so with an Idempotency-Key
-            wait=ack              answer when it is known what became of the message, or timeout is over
-            Messages are kept in memory until they are taken out: only logged ones survive a crash of that node.
-            A full inbox refuses them, and GET /messages/ID says so.
+            delivery=unreliable   sent once; may be lost, duplicated or delayed
+            delivery=stubborn     resent until ttl expires or it is consumed; arrives at least once
+            delivery=reliable     resent until acknowledged; arrives once if both processes stay up (the default)
+            delivery=logged       stored on a majority of nodes until it is consumed or ttl (24h by default) expires
+            ordering=fifo         after everything that this node sent to that recipient; for reliable messages
+            ordering=total        in log order for all recipients; implies delivery=logged
+            key=K                 deduplicates messages with the same key; so does an Idempotency-Key
+            wait=ack              respond when the delivery result is known, or when timeout expires
+            Inboxes keep messages in memory until they are removed, so only logged ones survive a crash of that node.
+            A full inbox rejects messages, which GET /messages/ID reports.
 
-            curl --location-trusted -X PUT $P/participants/me/state --json '{"load":3}'    what others may read of you
-            curl --location-trusted $P/participants/me/state               with at=HLC: what they were told then
+            curl --location-trusted -X PUT $P/participants/me/state --json '{"load":3}'    publish your state
+            curl --location-trusted $P/participants/me/state               read it; at=HLC reads an earlier state
             curl --location-trusted $P/participants/me/step --json '{"take":["ID"],"state":{"load":4},"send":[{"to":"n2","body":"x"}]}'
-                                                                           all of it at once, or nothing
-            curl -X POST "$P/state/snapshot?pretty"    all states, and the messages between them, as they can have
-                                                       been at one time: nobody stops for it
+                                                                           consume, publish and send atomically
+            curl -X POST "$P/state/snapshot?pretty"    a consistent global snapshot of all states and in-flight
+                                                       messages, taken without pausing any participant
 
             """
         ),
         (
             "gossip",
             """
-            curl $P/gossip        who is there, in this node's opinion: alive, suspect, dead, left; who suspects whom
-            curl $P/detector      what it makes of each: healthy, paused, oneway_to, oneway_from, silent, left; phi
-            curl $P/clock/skew    how far the nodes' clocks are from each other, and what most of them agree on
+            curl $P/gossip        this node's view of the members: alive, suspect, dead, left; and suspected_by
+            curl $P/detector      its diagnosis of each: healthy, paused, oneway_to, oneway_from, silent, left; phi
+            curl $P/clock/skew    the offsets between the nodes' clocks, and the time that a majority agrees on
 
-            Nodes probe each other by UDP, on the port that they serve HTTP on (SWIM, with Lifeguard). It is an
-            opinion of one node, for people: ask several. Leaders are elected, and locks held, without it.
+            Nodes probe each other over UDP on their HTTP port number (SWIM with Lifeguard). The result is one node's
+            view and is meant for operators, so compare several nodes. Elections and locks do not depend on it.
 
             """
         ),
@@ -374,13 +375,13 @@ enum Help {
             "clocks",
             """
             curl $P/clock                                        physical, Lamport, hybrid and vector clock of this node
-            curl "$P/clock/now?uncertainty"                      between which times true time is, if synchronized
-            curl -X POST $P/clock/tick                           an event of yours: all logical clocks move on
-            curl $P/clock/observe --json '{"lamport":900}'       a message came with this time; also hlc and vector
+            curl "$P/clock/now?uncertainty"                      the bounds on true time, if the clock is synchronized
+            curl -X POST $P/clock/tick                           record an event: all logical clocks advance
+            curl $P/clock/observe --json '{"lamport":900}'       merge a received timestamp; also hlc and vector
             curl $P/clock/compare --json '{"a":{"vector":{"n1":2}},"b":{"vector":{"n2":1}}}'    concurrent
 
-            Logical clocks are this node's alone, and begin anew when it is restarted. A hybrid time more than 10 s
-            ahead of the node's clock is refused with 400 clock_ahead. Any request may carry one, and its answer has
+            Logical clocks are local to this node and reset when it restarts. A hybrid time more than 10 s ahead of
+            the node's clock is rejected with 400 clock_ahead. Any request may carry a hybrid time, and its response has
             a later one: curl -i -X PUT -H 'Parley-Clock: 2026-11-22T10:52:33.120Z/0003' $P/kv/a -d 1
 
             """
@@ -388,61 +389,61 @@ enum Help {
         (
             "faults",
             """
-            curl -X PUT "$P/faults/links/n1/*?ttl=60s" --json '{"drop":0.3,"delay_ms":{"min":20,"max":200}}'   what n1 sends
+            curl -X PUT "$P/faults/links/n1/*?ttl=60s" --json '{"drop":0.3,"delay_ms":{"min":20,"max":200}}'   all from n1
             curl -X POST "$P/faults/partition?ttl=30s" --json '{"groups":[["n1"],["n2","n3"]]}'    two groups, both ways
             curl -X POST "$P/faults/partition?ttl=30s" --json '{"from":["n1"],"to":["n2"]}'        one direction
-            curl -X POST "$P/faults/nodes/n1/pause?for=5s"       n1 stands still, its HTTP too
-            curl -X POST "$P/faults/nodes/n1/disk?delay=200ms&ttl=30s"    the disk of n1 is slow
-            curl $P/faults                                       which act, and what they did on this node
-            curl -X DELETE $P/faults ; curl -X DELETE $P/faults/n1-1    heal all of them, or one
-            parley drill leader-loss                             does it all, and measures how long clients notice
+            curl -X POST "$P/faults/nodes/n1/pause?for=5s"       pause n1, including its HTTP server
+            curl -X POST "$P/faults/nodes/n1/disk?delay=200ms&ttl=30s"    slow down n1's disk
+            curl $P/faults                                       active faults and their effects on this node
+            curl -X DELETE $P/faults ; curl -X DELETE $P/faults/n1-1    remove all faults, or one
+            parley drill leader-loss                             inject a fault and measure the impact on clients
 
-            Only with --enable-faults. Links also take duplicate, reorder, block and seed. Every node is told; applied_on,
-            unreachable and refused tell how that went. Each fault heals by itself after ttl, 10m at most. Clients are
-            concerned by a pause, and wait for slow disks.
+            Requires --enable-faults. Link faults also accept duplicate, reorder, block and seed. A change is sent to
+            every node; applied_on, unreachable and refused report the result. Each fault expires after its ttl, at most
+            10m. Pauses and slow disks also delay client requests.
 
             """
         ),
         (
             "tracing",
             """
-            traceparent: 00-<trace>-<span>-01    a request as part of your trace (W3C Trace Context); tracestate too
-            The answer's traceparent has the node's own span. Writes that go to the leader, and messages, take the
-            trace along; log lines of level debug, and those of failed or slow requests, have trace_id and span_id.
+            traceparent: 00-<trace>-<span>-01    adds a request to your trace (W3C Trace Context); also tracestate
+            The response's traceparent has the node's own span. Forwarded writes and messages propagate the trace.
+            Debug log lines, and log lines for failed or slow requests, include trace_id and span_id.
 
-            explain adds Server-Timing with what the node measured, in milliseconds. Writes: queue, then beside each
-            other fsync (its own disk) and replicate (until committed), then apply; a node that asked the leader
-            knows only forward instead of the two. Reads: readindex. total is all of it.
+            explain adds a Server-Timing header with the node's timings in milliseconds. Writes: queue, then fsync (its
+            own disk) and replicate (until committed) in parallel, then apply; a node that forwarded the write reports
+            forward instead of those two. Reads: readindex. total covers the whole request.
 
             """
         ),
         (
             "security",
             """
-            Everybody may do everything until users are enabled:
+            All clients have full access until authentication is enabled:
 
-            T=$(curl -sX POST $P/auth/bootstrap | jq -r .token)      the first administrator; told only once
+            T=$(curl -sX POST $P/auth/bootstrap | jq -r .token)      the first administrator's token; shown only once
             A="Authorization: Bearer $T"
             curl -H "$A" -X PUT $P/auth/roles/app --json '{"grants":[{"resource":"kv:app/*","actions":["read","write"]}]}'
             curl -H "$A" -X PUT $P/auth/users/zoe --json '{"password":"at least 8 bytes","roles":["app"]}'
             curl -H "$A" -X PUT "$P/auth?enabled=true"
 
-            curl -u zoe $P/kv/app/db                                 a password, or better a token:
-            curl -u zoe -X POST $P/auth/login                        good for 12 hours
+            curl -u zoe $P/kv/app/db                                 use a password, or preferably a token:
+            curl -u zoe -X POST $P/auth/login                        valid for 12 hours
             curl -H "$A" $P/auth/tokens --json '{"name":"ci","user":"zoe","prefix":"kv:app/","ttl":"720h"}'
             curl -H "$A" "$P/auth/check?action=write&resource=kv:app/db" ; curl -H "$A" $P/auth/whoami
 
-            Rights are read, write, watch, acquire (locks, messages, tasks) and admin; "deny":true counts more than
-            what is allowed. 401 means: who are you? 403: you may not, and it says what. If no administrator can
-            come in any more: parley recover DATA-FOLDER --administrator root, on a machine where a node runs.
+            The permissions are read, write, watch, acquire (locks, messages, tasks) and admin; "deny":true overrides
+            grants. 401 means missing or invalid credentials; 403 names the missing permission. If all administrators
+            are locked out, run parley recover DATA-FOLDER --administrator root on a machine where a node runs.
 
-            curl -H "$A" -X PUT $P/auth/limits/zoe --json '{"requests_per_s":50,"connections":10}'    on each node
-            curl -H "$A" -X PUT "$P/auth/quotas/app/?max_bytes=100000000"                          under app/
-            curl -H "$A" "$P/audit?user=zoe"                         what zoe changed here, and where she was refused
+            curl -H "$A" -X PUT $P/auth/limits/zoe --json '{"requests_per_s":50,"connections":10}'    limits per node
+            curl -H "$A" -X PUT "$P/auth/quotas/app/?max_bytes=100000000"                          a quota for app/
+            curl -H "$A" "$P/audit?user=zoe"                         zoe's changes and rejected requests on this node
 
-            Nobody on the way can listen to a node that has a certificate:
+            To encrypt traffic with TLS, give each node a certificate:
 
-            parley certs ./certs --node n1=10.0.0.1 --client zoe     an authority, and certificates with their keys
+            parley certs ./certs --node n1=10.0.0.1 --client zoe     creates a CA, certificates and their keys
             parley serve --tls-cert n1.crt --tls-key n1.key --tls-client-ca ca.crt ...
             curl --cacert ca.crt --cert zoe.crt --key zoe.key https://10.0.0.1:7071/kv/app/db
 
@@ -451,38 +452,38 @@ enum Help {
         (
             "trouble",
             """
-            curl "$P/doctor?pretty" ; parley doctor      what is wrong, the worst first: since when, on which nodes,
-                                                         what clients notice, and what to do next. Any node knows
+            curl "$P/doctor?pretty" ; parley doctor      lists problems, worst first, with their start time, nodes,
+                                                         client impact and next step. Works on any node
 
-            It does not answer
+            The cluster does not respond
 
-            curl "$P/readyz?verbose"    the line with [-] is the reason: no leader, no vote yet, going away, ...
-            curl "$P/members?pretty"    "alive" says which nodes this one hears. More than half of all are needed
-                                        to write, and to read unless you add consistency=stale. Start those that
-                                        are dead; if all are alive, look whether they reach each other's URLs.
+            curl "$P/readyz?verbose"    the line with [-] has the reason: no leader, no vote yet, shutting down, ...
+            curl "$P/members?pretty"    "alive" shows which nodes this one can reach. Writes need a majority, and so
+                                        do reads unless you add consistency=stale. Start the dead nodes. If all are
+                                        running, check that they can reach each other's URLs.
 
-            To hear of it before clients do, give $P/alerts.yaml to Prometheus.
+            To be alerted before clients notice, load $P/alerts.yaml into Prometheus.
 
-            It is slow
+            The cluster is slow
 
-            curl -i -X PUT "$P/kv/probe?explain" -d 1    Server-Timing: a long fsync is this node's disk, a long
-                                                         replicate the others' or the line to them
-            curl -s $P/metrics | grep fsync_seconds      how long the disk takes: most syncs should be in the
-                                                         buckets up to 0.01; ask each node
+            curl -i -X PUT "$P/kv/probe?explain" -d 1    Server-Timing: a long fsync points to this node's disk, a
+                                                         long replicate to the other nodes' disks or the network
+            curl -s $P/metrics | grep fsync_seconds      disk latency: most syncs should be in the buckets up to
+                                                         0.01; check each node
 
-            A node does not come back
+            A node does not rejoin
 
-            parley status                       "behind": it is being sent what it missed; this takes as long as
-                                                the line needs for it. A node whose disk is new has no vote meanwhile
-            the end of the node's own log       the last line says why it stopped or what it waits for. Never empty
-                                                its folder to help it: what is missing there comes by itself
+            parley status                       "behind": the node is catching up, as fast as the network allows.
+                                                A node with a new disk cannot vote until it has caught up
+            the end of the node's own log       the last line says why it stopped or what it is waiting for. Never
+                                                empty its data directory: missing data is replicated automatically
 
-            The disk is full, or memory is
+            The disk or the memory is full
 
-            df -h DATA-DIR ; curl "$P/kv?count"          how much is free, and how many keys there are
+            df -h DATA-DIR ; curl "$P/kv?count"          the free space and the number of keys
             curl -X DELETE "$P/kv?prefix=tmp/" ; curl -X PATCH "$P/compaction?max_age=1m"    (admin)
-                                                         deletions are taken even then; what was deleted, and
-                                                         history that you shorten, is free after some seconds
+                                                         deletions are still accepted; deleted keys and compacted
+                                                         history are freed after a few seconds
 
             """
         ),

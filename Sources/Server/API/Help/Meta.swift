@@ -1,4 +1,4 @@
-// What the node tells about itself as a program: examples, explanations, the OpenAPI document.
+// Routes that describe the server: help texts, error explanations and the OpenAPI document.
 
 import COpenAPI
 import HTTP
@@ -9,7 +9,7 @@ extension NativeAPI {
     func meta(_ route: RouteID, _ asked: Asked) throws(Problem) -> HTTP.Response {
         switch route {
         case .root:
-            // Browsers name the type; curl takes any.
+            // Browsers list text/html explicitly, whereas curl accepts any type.
             let isForPage = AcceptedTypes(of: asked.request).names("text/html", before: "text/plain")
             var response =
                 isForPage
@@ -101,7 +101,7 @@ extension NativeAPI {
         json.endObject()
     }
 
-    /// What there is: the first parts of all paths, and what is no path of its own.
+    /// The feature list: the first segment of every route, plus features that have no route of their own.
     private static let features: [String] = {
         let paths = RouteEntry.all.compactMap { $0.pattern.split(separator: "/").first.map(String.init) }
         return Set(paths + ["history", "import", "leadership"]).sorted()

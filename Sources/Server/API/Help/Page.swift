@@ -1,23 +1,23 @@
-// The page at /ui/, and what Prometheus and Grafana need: files that are embedded when the program is built.
-// They hold no data, so everybody may have them; what they show they ask for as any client does.
+// The web UI at /ui/, the Prometheus alert rules and the Grafana dashboard, all embedded at build time. They
+// contain no cluster data and are public; the UI fetches its data like any other client.
 
 import CWebUI
 import HTTP
 import Primitives
 
-/// The files, by their names below /ui/ or their paths.
+/// The embedded files, keyed by their name below /ui/ or by their path.
 enum Page {
     struct File: Sendable {
         let type: StaticString
         let body: [UInt8]
-        /// Another one for other bytes.
+        /// The ETag, a hash of the body.
         let tag: String
     }
 
     static let files: [String: File] = {
         var files: [String: File] = [:]
         for place in 0..<Int(parley_page_count()) {
-            // Safe: the C arrays are constant and have these sizes, and the names end with a zero.
+            // Safe: the C arrays are constant and have these sizes, and the names are NUL-terminated.
             let file = unsafe parley_page_files()[place]
             let name = unsafe String(cString: file.name)
             let body = unsafe Array(UnsafeBufferPointer(start: file.bytes, count: Int(file.count)))
@@ -35,11 +35,11 @@ enum Page {
         case "svg": "image/svg+xml"
         case "json": "application/json"
         case "yaml": "application/yaml"
-        default: preconditionFailure("\(name) has no type")
+        default: preconditionFailure("\(name) has no known content type")
         }
     }
 
-    /// Leads to the page.
+    /// A redirect to the web UI.
     static var redirect: HTTP.Response {
         var response = HTTP.Response(status: 302)
         response.addField("Location", "/ui/" as StaticString)
@@ -47,10 +47,10 @@ enum Page {
         return response
     }
 
-    /// Answers with a file, or that the browser has it already.
+    /// Returns a file, or 304 if the client's cached copy is current.
     static func answer(_ name: String, to request: HTTP.Request) throws(Problem) -> HTTP.Response {
         guard let file = files[name] else {
-            throw Problem(.noSuchRoute, "the page has no file '\(readable(name.utf8))'")
+            throw Problem(.noSuchRoute, "the web UI has no file '\(readable(name.utf8))'")
         }
         let isKnown = request.fieldText("if-none-match")?.contains(file.tag) ?? false
         var response =

@@ -1,4 +1,4 @@
-// How much history the cluster keeps.
+// Routes for the history retention settings.
 
 import HTTP
 import JSON
@@ -14,14 +14,14 @@ extension NativeAPI {
                 traits: asked.traits))
     }
 
-    /// `PATCH /compaction?max_revisions=1000`: what is not named stays as it is.
+    /// Plans `PATCH /compaction?max_revisions=1000`. Omitted settings are unchanged.
     func planChangeCompaction(_ asked: Asked) throws(Problem) -> Plan {
         let parameters = asked.parameters
         var command = HistoryCommand()
         if let value = parameters[.maxAge] {
             guard let span = parseSpan(value), HistoryBounds.ages.contains(span.milliseconds) else {
                 throw Problem(
-                    .badDuration, "max_age is a length of time from 0 to 87600h, not '\(readable(value))'"
+                    .badDuration, "max_age must be a duration from 0 to 87600h, not '\(readable(value))'"
                 ).with("parameter", .text("max_age"))
             }
             command.maximumAge = span.milliseconds
@@ -32,19 +32,19 @@ extension NativeAPI {
         guard !command.isEmpty else {
             throw Problem(
                 .badRequest,
-                "nothing is to be changed: give max_age, min_revisions, max_revisions or max_bytes")
+                "nothing to change: set max_age, min_revisions, max_revisions or max_bytes")
         }
         return .write(try write(.operation(.coordinate(.history(command))), .compaction, asked))
     }
 
-    /// The answer to a change of how much history is kept.
+    /// Renders the response to a change of the retention settings.
     func render(
         _ bounds: HistoryBounds, plan: WritePlan, context: AnswerContext
     ) -> HTTP.Response {
         answer(plan, revision: context.revision, context: context) { json in write(bounds, to: &json) }
     }
 
-    /// How much history is kept, and how much there is.
+    /// Renders the retention settings and the current size of the history.
     func renderCompaction(
         _ keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {

@@ -1,23 +1,23 @@
-// The difference of a range of keys between two revisions.
+// `GET /diff`: the changes to a key range between two revisions.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-/// What is different between two revisions.
+/// A query for the changes between two revisions.
 public struct DifferenceQuery: Sendable {
     let range: KeyRange
     let from: Moment
-    /// Nil: now.
+    /// Nil means the current revision.
     let to: Moment?
     let limit: Int
-    /// Only keys after this one.
+    /// Lists only keys after this one.
     let after: [UInt8]?
     let withValues: Bool
     let link: PageLink
 
-    /// Equal for pages of one list.
+    /// Returns a hash that is the same for all pages of one diff.
     static func fingerprint(_ range: KeyRange, withValues: Bool) -> UInt64 {
         var writer = ByteWriter()
         writer.string("diff")
@@ -43,13 +43,13 @@ extension NativeAPI {
             guard let position = CursorPosition(cursor, of: fingerprint),
                 case .difference(let start, let key) = position.place
             else {
-                throw parameters.bad(.cursor, cursor, "is what the next member of the same difference said")
+                throw parameters.bad(.cursor, cursor, "must be the 'next' value from the same diff")
             }
             (from, to, after) = (.revision(start), .revision(position.revision), key)
         }
         guard let from else {
             throw Problem(
-                .badRequest, "a difference needs from, a revision or an instant; to is now unless given"
+                .badRequest, "from is required: a revision or a timestamp; to defaults to now"
             ).with("parameter", .text("from"))
         }
         let query = DifferenceQuery(

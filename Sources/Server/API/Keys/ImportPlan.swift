@@ -4,13 +4,13 @@
 public import Primitives
 public import Store
 
-/// An import of many keys: commands to be committed one after the other.
+/// An import of many keys, as a sequence of commands that are committed in order.
 public struct ImportPlan: Sendable {
-    /// Some lines that are applied together, as one command.
+    /// A group of lines that is applied as one command.
     public struct Batch: Sendable {
         /// The operation to commit.
         public let operation: Store.Operation
-        /// The number of each line in the body, from 1, in the order of the operation's puts.
+        /// The 1-based line number in the body of each of the operation's puts.
         public let lines: [Int]
     }
 
@@ -18,21 +18,21 @@ public struct ImportPlan: Sendable {
     public enum Step: Sendable {
         /// Commit this command, and pass its outcome to ``ImportPlan/record(_:)``.
         case commit(Batch, once: OnceKey?)
-        /// Serve other requests, then ask again.
+        /// Serve other requests, then call ``ImportPlan/next()`` again.
         case pause
         /// Render the response.
         case finish
     }
 
-    /// How long the client waits for all outcomes together.
+    /// The timeout for the whole import.
     public let timeout: Instant.Span
-    /// What to do if another node leads.
+    /// How to handle the request if another node is the leader.
     public let routing: Routing
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
     public let target: [UInt8]
-    /// By what the request is recognised if it comes again: the commands have parts of it.
+    /// The request's idempotency key, from which each command's key is derived.
     let once: OnceKey?
     var reader: ImportReader
     var report = ImportReport()
@@ -46,7 +46,7 @@ public struct ImportPlan: Sendable {
     /// The commands that are parsed and have no outcome yet.
     var batches: [Batch] { reader.batches }
 
-    /// Why the first command did not reach the store, if it did not.
+    /// The error that kept the first command from reaching the store, if any.
     public var failure: ProblemCode? {
         if case .failed(let code) = rejection { code } else { nil }
     }
@@ -59,7 +59,7 @@ public struct ImportPlan: Sendable {
             while !reader.batches.isEmpty { reportBatch(.failed(skipReason)) }
         }
         if let batch = reader.batches.first { return .commit(batch, once: once?.part(committed)) }
-        // Until there is a command, the bad lines are kept for the problem that says there is none.
+        // Until there is a command, keep the bad lines for the "no line can be imported" error.
         if committed > 0 { report.add(reader.takeReportableBadLines()) }
         guard reader.isAtEnd, committed == 0 || reader.badLines.isEmpty else { return .pause }
         if committed > 0 { report.finish(unlisted: reader.droppedBadLines) }
@@ -70,10 +70,10 @@ public struct ImportPlan: Sendable {
     public mutating func record(_ outcome: BatchOutcome) {
         switch outcome {
         case .failed where committed == 0: rejection = outcome
-        // An import is applied in order or not at all.
+        // Skip the remaining lines, so that an import is never applied out of order.
         case .failed: skipReason = .noLeader
         case .outcome(.refused(let refusal)) where committed == 0 && !refusal.isOfOneKey: rejection = outcome
-        // The idempotency key was used for something else, or was cancelled.
+        // The idempotency key was used for a different request, or was cancelled.
         case .outcome(.refused) where once != nil: skipReason = .overloaded
         case .outcome: break
         }
@@ -90,16 +90,16 @@ public struct ImportPlan: Sendable {
     }
 }
 
-/// How one command of an import ended.
+/// The result of one command of an import.
 public enum BatchOutcome: Sendable {
-    /// It was applied (or refused) by the store.
+    /// The store applied or rejected the command.
     case outcome(Store.Outcome)
     /// The command was not committed, or its outcome is unknown.
     case failed(ProblemCode)
 }
 
 extension Refusal {
-    /// Whether it says nothing of other lines than the one of the command.
+    /// Whether the rejection concerns only this command's key, and not the other lines.
     fileprivate var isOfOneKey: Bool {
         switch self {
         case .preconditionFailed, .coordination: true

@@ -1,4 +1,4 @@
-// Which answers take so long to make that others would wait: they are made elsewhere than those.
+// Detection of responses that are too slow to render on the event loop and must be offloaded.
 
 import Primitives
 import Store
@@ -16,12 +16,12 @@ extension Array {
 }
 
 extension Row {
-    /// About the bytes of the row in a response.
+    /// The row's approximate size in a response, in bytes.
     func responseBytes(withValue: Bool = true) -> Int { 100 + keyCount + (withValue ? valueCount : 0) }
 }
 
 extension NativeAPI {
-    /// Whether a part of a list is to be made elsewhere. `rows` are what it shows.
+    /// Whether a page with these rows is too large to render on the event loop.
     func takesLong(_ rows: some Sequence<Row>, withValues: Bool = true, _ context: AnswerContext) -> Bool {
         if isPlanted(.listsInOneTurn) { return false }
         guard !context.mayTakeLong else { return false }
@@ -33,7 +33,7 @@ extension NativeAPI {
         return false
     }
 
-    /// Whether so much of a range is looked at for a list that it is to be made elsewhere.
+    /// Whether a list query scans too many keys to run on the event loop.
     func takesLong(
         toSearch query: RangeQuery, _ keyspace: borrowing Keyspace, _ context: AnswerContext
     ) -> Bool {

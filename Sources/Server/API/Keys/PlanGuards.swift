@@ -1,4 +1,4 @@
-// Guards of transactions: from their JSON form to the store's.
+// Parsing of transaction guards from JSON.
 
 import HTTP
 import JSON
@@ -6,14 +6,14 @@ import Primitives
 import Store
 
 extension TransactionReader {
-    /// What a guard compares.
+    /// The property that a guard compares.
     private enum Subject {
         case number(String, Transaction.Comparison, UInt64)
         case value(Transaction.Comparison, [UInt8])
         case exists(Bool)
     }
 
-    /// A guard about what is held, or about a lease, as far as it was read.
+    /// The lock and lease fields of a guard that is being parsed.
     private struct Holding {
         var seat: SeatName?
         var token: (isWanted: Bool, number: UInt64)?
@@ -38,7 +38,7 @@ extension TransactionReader {
                 throw Problem.unknownMember(name, under: path + ".", among: Self.guardNames)
             }
             guard subject == nil else {
-                throw Problem.invalid(path, "compares more than one thing; write a guard for each")
+                throw Problem.invalid(path, "compares more than one property; write a guard for each")
             }
             subject = try self.subject(name, "\(path).\(name)")
         }
@@ -61,7 +61,7 @@ extension TransactionReader {
         }
     }
 
-    /// Reads a member of a guard about what is held, or about a lease, if it is one.
+    /// Parses a guard's lock or lease member. Returns false if `name` is not one of them.
     private mutating func take(_ name: String, _ path: String, _ holding: inout Holding) throws -> Bool {
         switch name {
         case "lock", "election", "semaphore":
@@ -69,11 +69,11 @@ extension TransactionReader {
             guard Store.Limits.isName(text) else {
                 throw Problem.invalid(
                     "\(path).\(name)",
-                    "is a name of 1 to \(Store.Limits.nameBytes) bytes without control characters")
+                    "must be a name of 1 to \(Store.Limits.nameBytes) bytes without control characters")
             }
             guard holding.seat == nil, let kind = SeatKind(name: name) else {
                 throw Problem.invalid(
-                    path, "is about one lock, election or semaphore; write a guard for each")
+                    path, "names more than one lock, election or semaphore; write a guard for each")
             }
             holding.seat = SeatName(kind, text)
         case "token":
@@ -83,7 +83,7 @@ extension TransactionReader {
             let (comparison, id) = try compared("\(path).lease") { try $0.string() }
             guard id.isEmpty || Store.Limits.isLeaseID(id) else {
                 throw Problem.invalid(
-                    "\(path).lease", "is the id of a lease, of up to \(Store.Limits.leaseIDBytes) bytes")
+                    "\(path).lease", "must be a lease id of at most \(Store.Limits.leaseIDBytes) bytes")
             }
             holding.lease = (try Self.isEquality(comparison, "\(path).lease"), id)
         default: return false
@@ -99,7 +99,8 @@ extension TransactionReader {
             return .held(Fence(seat, token: token.number), isWanted: token.isWanted)
         case (nil, nil, let lease?, .exists(let isWanted)?) where target.isEmpty:
             guard lease.isWanted, !lease.id.isEmpty else {
-                throw Problem.invalid("\(path).lease", "is the id of the lease that exists, or does not")
+                throw Problem.invalid(
+                    "\(path).lease", "must be the id of the lease whose existence is checked")
             }
             return .leaseExists(lease.id, isWanted: isWanted)
         case (nil, nil, let lease?, nil):
@@ -107,8 +108,8 @@ extension TransactionReader {
         case (_?, nil, _, _): throw Problem.invalid(path + ".token", "is missing")
         case (nil, _?, _, _):
             throw Problem.invalid(
-                path, "has a token of nothing; it needs one of lock, election and semaphore")
-        default: throw Problem.invalid(path, "compares more than one thing; write a guard for each")
+                path, "has a token but no lock, election or semaphore")
+        default: throw Problem.invalid(path, "compares more than one property; write a guard for each")
         }
     }
 
@@ -117,15 +118,15 @@ extension TransactionReader {
         case .equal: return true
         case .notEqual: return false
         case .less, .atMost, .greater, .atLeast:
-            throw Problem.invalid(path, "is compared with eq or ne: it has no order")
+            throw Problem.invalid(path, "can only be compared with eq or ne")
         }
     }
 
-    /// The id of a lease.
+    /// Parses a lease ID.
     mutating func leaseID(_ path: String) throws -> String {
         let id = try reader.string()
         guard Store.Limits.isLeaseID(id) else {
-            throw Problem.invalid(path, "is the id of a lease, of 1 to \(Store.Limits.leaseIDBytes) bytes")
+            throw Problem.invalid(path, "must be a lease id of 1 to \(Store.Limits.leaseIDBytes) bytes")
         }
         return id
     }
@@ -145,7 +146,7 @@ extension TransactionReader {
         }
     }
 
-    /// Something bare, which means equality, or `{"gt":…}`.
+    /// Parses a comparison such as `{"gt":…}`, or a bare value, which means equality.
     private mutating func compared<Value>(
         _ path: String, _ read: (inout JSONReader) throws -> Value
     ) throws -> (Transaction.Comparison, Value) {

@@ -1,4 +1,5 @@
-// NDJSON to commands. Lines are independent: a bad one is told and does not stop the others.
+// Parsing of NDJSON imports into commands. Lines are independent: a bad line is reported and does not stop
+// the others.
 
 import HTTP
 import JSON
@@ -21,20 +22,20 @@ extension NativeAPI {
     }
 }
 
-/// Collects lines into commands of bounded size. A key comes at most once in a command, so that every line
-/// has an outcome of its own.
+/// Collects lines into commands of bounded size. A key appears at most once per command, so that every line
+/// has its own outcome.
 struct ImportReader: Sendable {
-    /// A line that was not understood, and why.
+    /// An invalid line and its error.
     struct BadLine: Sendable {
         let line: Int
         let code: ProblemCode
         let detail: String
     }
 
-    /// One step reads at most so many lines, and stops after the line that reaches so many bytes.
+    /// One step reads at most `linesPerStep` lines, and stops after the line that reaches `bytesPerStep`.
     private static let linesPerStep = 512, bytesPerStep = 256 << 10
 
-    /// Complete commands and bad lines that were not taken yet, in the order of the body.
+    /// Complete commands and bad lines that have not been taken yet, in body order.
     private(set) var batches: [ImportPlan.Batch] = []
     private(set) var badLines: ArraySlice<BadLine> = []
     /// Bad lines beyond ``ImportReport/maxListedFailures``, which are only counted.
@@ -60,10 +61,11 @@ struct ImportReader: Sendable {
 
     var isAtEnd: Bool { offset >= body.count }
 
-    /// The problem of a body without a valid line.
+    /// The error for a body without a valid line.
     var nothingToImport: Problem {
         guard let first = badLines.first else {
-            return Problem(.badRequest, "the body has no lines; each is an object with key and value")
+            return Problem(
+                .badRequest, "the body has no lines; each line must be an object with key and value")
         }
         let errors = badLines.prefix(10).map {
             Problem.FieldError(field: "line \($0.line)", message: $0.detail)
@@ -106,7 +108,7 @@ struct ImportReader: Sendable {
         takeBadLines(before: lines.first ?? .max, max: Self.linesPerStep)
     }
 
-    /// A key under a lease is a command of its own.
+    /// Adds a put with a lease, which needs a command of its own.
     private mutating func add(_ put: BatchPut, under lease: LeaseChoice, line: Int) {
         finishBatch()
         let plain = Store.Operation.leasedPut(
@@ -143,9 +145,9 @@ struct ImportReader: Sendable {
     }
 
     private func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, LeaseChoice?), Problem> {
-        // Longer than the longest key and value with every byte escaped: not worth parsing.
+        // Don't parse a line that exceeds the largest key and value with every byte escaped.
         guard line.count <= 6 * (limits.keyBytes + limits.valueBytes) + 4096 else {
-            return .failure(Problem(.contentTooLarge, "a value has up to \(limits.valueBytes) bytes"))
+            return .failure(Problem(.contentTooLarge, "a value must be at most \(limits.valueBytes) bytes"))
         }
         do {
             var fields = LineFields()
@@ -155,10 +157,11 @@ struct ImportReader: Sendable {
                 return .failure(Problem(.badJSON, "the line has no value"))
             }
             guard !key.isEmpty, key.count <= limits.keyBytes else {
-                return .failure(Problem(.badKey, "a key has 1 to \(limits.keyBytes) bytes"))
+                return .failure(Problem(.badKey, "a key must be 1 to \(limits.keyBytes) bytes"))
             }
             guard value.count <= limits.valueBytes else {
-                return .failure(Problem(.contentTooLarge, "a value has up to \(limits.valueBytes) bytes"))
+                return .failure(
+                    Problem(.contentTooLarge, "a value must be at most \(limits.valueBytes) bytes"))
             }
             let lease = fields.lease
             if lease != nil { try NativeAPI.check(leased: key) }
@@ -169,7 +172,7 @@ struct ImportReader: Sendable {
     }
 }
 
-/// The members of one line of an import.
+/// The JSON fields of one import line.
 private struct LineFields {
     private(set) var key: [UInt8]?
     private(set) var value: [UInt8]?
@@ -177,12 +180,12 @@ private struct LineFields {
     private var leaseID: String?
     private var timeToLive: Int64?
 
-    /// What the key ends with: a lease of its own for the time that was left, or else the one that is named.
+    /// The key's lease: a private one if the line has a TTL, otherwise the named one.
     var lease: LeaseChoice? {
         timeToLive.map { .own(milliseconds: $0) } ?? leaseID.map { .existing($0) }
     }
 
-    /// What an exported line tells besides key and value; an import gives the keys revisions of its own.
+    /// Exported fields that an import ignores, because it assigns new revisions.
     private static let told: Set<String> = ["revision", "create_revision", "version", "size"]
 
     mutating func read(_ line: ArraySlice<UInt8>) throws(Problem) {
@@ -198,7 +201,7 @@ private struct LineFields {
                 case "content_type": type = try Self.checked(type: reader.string())
                 case "lease": leaseID = try Self.checked(lease: reader.string())
                 case "ttl_ms": timeToLive = try Self.checked(timeToLive: reader.int64())
-                // Whatever was left when the line was written, the key is to be seen.
+                // Clamp to a valid TTL, so that a key that had almost expired is still imported.
                 case "remaining_ms": timeToLive = min(max(try reader.int64(), 1_000), 86_400_000)
                 case let name where Self.told.contains(name): try reader.skip()
                 default: throw Self.unknown(name)
@@ -210,28 +213,28 @@ private struct LineFields {
 
     private static func set(_ field: inout [UInt8]?, _ bytes: [UInt8], _ name: String) throws(Problem) {
         guard field == nil else {
-            throw Problem(.badJSON, "\(name) comes beside its other form")
+            throw Problem(.badJSON, "\(name) is given in both its plain and its _b64 form")
         }
         field = bytes
     }
 
     private static func checked(type: String) throws(Problem) -> String? {
         guard type.utf8.count <= Store.Limits.typeBytes, type.utf8.allSatisfy({ 32...126 ~= $0 }) else {
-            throw Problem(.badJSON, "content_type has up to \(Store.Limits.typeBytes) bytes of ASCII")
+            throw Problem(.badJSON, "content_type must be at most \(Store.Limits.typeBytes) bytes of ASCII")
         }
         return type.isEmpty ? nil : type
     }
 
     private static func checked(timeToLive: Int64) throws(Problem) -> Int64 {
         guard 1_000...86_400_000 ~= timeToLive else {
-            throw Problem(.badJSON, "ttl_ms is from 1000 to 86400000")
+            throw Problem(.badJSON, "ttl_ms must be from 1000 to 86400000")
         }
         return timeToLive
     }
 
     private static func checked(lease: String) throws(Problem) -> String {
         guard Store.Limits.isLeaseID(lease) else {
-            throw Problem(.badJSON, "lease is an id of 1 to \(Store.Limits.leaseIDBytes) bytes")
+            throw Problem(.badJSON, "lease must be an id of 1 to \(Store.Limits.leaseIDBytes) bytes")
         }
         return lease
     }
@@ -239,6 +242,6 @@ private struct LineFields {
     private static func unknown(_ name: String) -> Problem {
         let shown = readable(name.utf8)
         return Problem(
-            .unknownParameter, "a line has no member \(shown); it has key and value, or their _b64 forms")
+            .unknownParameter, "unknown member \(shown); a line has key and value, or their _b64 forms")
     }
 }

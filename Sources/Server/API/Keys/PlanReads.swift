@@ -1,4 +1,4 @@
-// Plans for reads of the keyspace.
+// Parsing of key and range reads.
 
 import HTTP
 import Primitives
@@ -10,7 +10,7 @@ extension NativeAPI {
         let parameters = asked.parameters
         if try parameters.flag(.history) { return .read(try history(of: key, asked)) }
         for name in [Parameter.limit, .cursor] where parameters[name] != nil {
-            throw Problem(.badRequest, "\(name.rawValue) means something only with history")
+            throw Problem(.badRequest, "\(name.rawValue) can only be used with history")
         }
         var query = KeyQuery(key: key)
         query.revision = try parameters.revision(.rev)
@@ -20,7 +20,7 @@ extension NativeAPI {
         query.ifNoneMatch = try EntityTags.read("if-none-match", of: asked.request)
         query.ifMatch = try EntityTags.read("if-match", of: asked.request)
         if query.after != nil && query.ifNoneMatch != nil {
-            throw Problem(.badRequest, "after and If-None-Match exclude each other")
+            throw Problem(.badRequest, "after and If-None-Match are mutually exclusive")
         }
         try parameters.refuse(.wait, .after, with: .rev)
         let isConditional = query.after != nil || query.ifNoneMatch != nil
@@ -41,7 +41,7 @@ extension NativeAPI {
             try parameters.refuse(.rev, .at, with: .cursor)
             let position = CursorPosition(cursor, of: fnv1a(key))
             guard let position, case .history(let revision) = position.place else {
-                throw parameters.bad(.cursor, cursor, "is what the next member of this key's history said")
+                throw parameters.bad(.cursor, cursor, "must be the 'next' value from this key's history")
             }
             after = revision
             if position.revision > .zero { last = position.revision }
@@ -54,7 +54,7 @@ extension NativeAPI {
             at: at)
     }
 
-    /// The instant to read at.
+    /// Returns the time that `at` specifies, if any.
     private func instant(_ parameters: Parameters) throws(Problem) -> WallTime? {
         try parameters.refuse(.rev, .wait, .after, with: .at)
         return try parameters.instant(.at)
@@ -87,11 +87,13 @@ extension NativeAPI {
         let isLines = asked.traits.flags.contains(.lines)
         query.limit = try limit(parameters) ?? (isLines ? nil : settings.limits.pageCount)
         if query.limit == nil, query.sort != .key || query.descending || query.delimiter != nil {
-            throw Problem(.badRequest, "lines in another order than that of the keys need a limit")
+            throw Problem(
+                .badRequest,
+                "an NDJSON listing needs limit when it uses delimiter or is not in ascending key order")
         }
         if let cursor = parameters[.cursor] {
             guard let position = CursorPosition(cursor, of: query.fingerprint), position.fits(query) else {
-                throw parameters.bad(.cursor, cursor, "is what the next member of the same list said")
+                throw parameters.bad(.cursor, cursor, "must be the 'next' value from the same list")
             }
             try parameters.refuse(.rev, .at, with: .cursor)
             query.position = position
@@ -106,17 +108,18 @@ extension NativeAPI {
     private func readDelimiter(_ parameters: Parameters, into query: inout RangeQuery) throws(Problem) {
         guard let delimiter = parameters[.delimiter] else { return }
         guard !delimiter.isEmpty, delimiter.count <= 64 else {
-            throw parameters.bad(.delimiter, delimiter, "has 1 to 64 bytes")
+            throw parameters.bad(.delimiter, delimiter, "must be 1 to 64 bytes")
         }
         query.delimiter = delimiter
     }
 
-    /// How long the answer may be held back. Without a condition there is nothing to wait for.
+    /// Returns the long-poll timeout. Only a conditional read has something to wait for.
     private func wait(_ parameters: Parameters, isConditional: Bool) throws(Problem) -> Instant.Span? {
         let most = settings.limits.maximumWait
         if let wait = try parameters.span(.wait, most: most) {
             guard isConditional else {
-                throw Problem(.badRequest, "wait needs after= or If-None-Match, to tell what would be news")
+                throw Problem(
+                    .badRequest, "wait needs after= or If-None-Match to define which change to wait for")
             }
             return wait
         }

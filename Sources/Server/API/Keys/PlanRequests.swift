@@ -1,4 +1,4 @@
-// Idempotency keys, and plans for questions about requests.
+// Parsing of requests that look up or cancel an earlier request.
 
 import HTTP
 import Primitives
@@ -21,20 +21,20 @@ extension NativeAPI {
     }
 
     private func requestName(_ asked: Asked) throws(Problem) -> RequestName {
-        let name = try asked.name("id of a request")
+        let name = try asked.name("request id")
         if name.hasPrefix("key:") {
             let key = name.dropFirst(4)
             guard OnceKey.isValid(Array(key.utf8)) else {
                 throw Problem(
-                    .badRequest, "an idempotency key has 1 to \(OnceKey.mostBytes) visible characters")
+                    .badRequest, "an idempotency key must be 1 to \(OnceKey.mostBytes) visible characters")
             }
             return .key(String(key), principal: "")
         }
         guard let id = RequestID(name) else {
             throw Problem(
                 .badRequest,
-                "'\(readable(name.utf8))' is neither a request's id, 26 characters as in Parley-Request-Id, "
-                    + "nor key: and an idempotency key")
+                "'\(readable(name.utf8))' is neither a request id (26 characters, from "
+                    + "Parley-Request-Id) nor key: followed by an idempotency key")
         }
         return .id(id)
     }

@@ -1,4 +1,4 @@
-// From the JSON form of a transaction to the store's.
+// Parsing of transactions from JSON.
 
 import HTTP
 import JSON
@@ -14,8 +14,10 @@ extension NativeAPI {
         if transaction.isReadOnly || isDryRun {
             try refuseFences(asked, "a transaction that changes nothing")
             for name in [Parameter.redirect, .forward] where parameters[name] != nil {
-                throw Problem(.badRequest, "\(name.rawValue) is for writes: this node can answer by itself")
-                    .with("parameter", .text(name.rawValue))
+                throw Problem(
+                    .badRequest, "\(name.rawValue) is only for writes; any node can serve this request"
+                )
+                .with("parameter", .text(name.rawValue))
             }
             return .read(
                 ReadPlan(
@@ -23,19 +25,19 @@ extension NativeAPI {
                     traits: asked.traits))
         }
         for name in [Parameter.consistency, .maxLag, .or, .minRevision] where parameters[name] != nil {
-            throw Problem(.badRequest, "\(name.rawValue) is for transactions that only read, or with dry_run")
+            throw Problem(.badRequest, "\(name.rawValue) is only for read-only transactions and dry runs")
                 .with("parameter", .text(name.rawValue))
         }
         return .write(try write(.operation(.transaction(transaction)), .transaction(transaction), asked))
     }
 }
 
-/// Reads `{"if":[guard…],"then":[op…],"else":[op…]}`.
+/// Parses `{"if":[guard…],"then":[op…],"else":[op…]}`.
 struct TransactionReader {
     var reader: JSONReader
     let limits: NativeAPI.Limits
 
-    /// Reads a whole body.
+    /// Parses a whole request body.
     static func read(_ json: [UInt8], limits: NativeAPI.Limits) throws(Problem) -> Transaction {
         do {
             var reader = TransactionReader(reader: try JSONReader(json), limits: limits)
@@ -44,12 +46,13 @@ struct TransactionReader {
             guard transaction.isEncodable else {
                 throw Problem.invalid(
                     "",
-                    "has up to \(Transaction.stepCount) operations and as many guards, nested up to "
-                        + "\(Transaction.depth) deep")
+                    "may have at most \(Transaction.stepCount) operations and as many guards, nested "
+                        + "at most \(Transaction.depth) deep")
             }
             if let key = transaction.overlap {
                 throw Problem(
-                    .invalid, "two operations write '\(readable(key))': a transaction changes a key once"
+                    .invalid,
+                    "two operations write '\(readable(key))'; a transaction may change each key only once"
                 ).with("key", .bytes(key))
             }
             return transaction
@@ -74,7 +77,7 @@ struct TransactionReader {
             }
         }
         if then == nil && otherwise == nil {
-            throw Problem.invalid(path + "then", "is missing: a list of what to do")
+            throw Problem.invalid(path + "then", "is missing: a list of operations")
         }
         return Transaction(conditions: conditions, then: then ?? [], otherwise: otherwise)
     }
@@ -86,7 +89,7 @@ struct TransactionReader {
         try reader.beginArray()
         while try reader.nextElement() {
             guard elements.count < Transaction.stepCount else {
-                throw Problem.invalid(path, "has up to \(Transaction.stepCount) elements")
+                throw Problem.invalid(path, "may have at most \(Transaction.stepCount) elements")
             }
             elements.append(try read(&self, "\(path)[\(elements.count)]"))
         }
@@ -101,7 +104,7 @@ struct TransactionReader {
         var step: Transaction.Step?
         try reader.beginObject()
         while let name = try reader.nextName() {
-            guard step == nil else { throw Problem.invalid(path, "is more than one operation") }
+            guard step == nil else { throw Problem.invalid(path, "contains more than one operation") }
             let path = "\(path).\(name)"
             switch name {
             case "put": step = try put(path)
@@ -116,7 +119,7 @@ struct TransactionReader {
                     name, under: String(path.dropLast(name.count)), among: Self.stepNames)
             }
         }
-        guard let step else { throw Problem.invalid(path, "is no operation") }
+        guard let step else { throw Problem.invalid(path, "contains no operation") }
         return step
     }
 
@@ -131,13 +134,13 @@ struct TransactionReader {
             case "value" where value == nil: value = try reader.bytes()
             case "value_b64" where value == nil: value = try reader.base64()
             case "value", "value_b64":
-                throw Problem.invalid(path, "value and value_b64 exclude each other")
+                throw Problem.invalid(path, "may have only one of value and value_b64")
             case "prev": returnsPrevious = try reader.bool()
             case "key", "key_b64": _ = try target.take(name, &reader)
             case "ttl", "ttl_ms", "lease", "keep_lease":
                 guard let choice = try leaseChoice(name, "\(path).\(name)") else { continue }
                 guard lease == nil else {
-                    throw Problem.invalid(path, "ttl, ttl_ms, lease and keep_lease exclude each other")
+                    throw Problem.invalid(path, "may have only one of ttl, ttl_ms, lease and keep_lease")
                 }
                 lease = choice
             default: throw Problem.unknownMember(name, under: path + ".", among: Self.putNames)
@@ -147,7 +150,7 @@ struct TransactionReader {
         guard value.count <= limits.valueBytes else {
             throw Problem(
                 .contentTooLarge,
-                "a value has up to \(limits.valueBytes) bytes, that of \(path) has \(value.count)")
+                "a value must be at most \(limits.valueBytes) bytes; the one in \(path) has \(value.count)")
         }
         let key = try target.key(limits)
         guard let lease else { return .put(key: key, value: value, returnPrevious: returnsPrevious) }
@@ -159,7 +162,7 @@ struct TransactionReader {
         "key", "key_b64", "value", "value_b64", "prev", "ttl", "ttl_ms", "lease", "keep_lease",
     ]
 
-    /// The lease that a key is put under; nil if the member says that there is none.
+    /// Parses a put's lease member. Returns nil for `"keep_lease":false`.
     private mutating func leaseChoice(_ name: String, _ path: String) throws -> LeaseChoice? {
         switch name {
         case "lease": return .existing(try leaseID(path))
@@ -167,7 +170,7 @@ struct TransactionReader {
         case "ttl":
             guard let span = parseSpan(Array(try reader.string().utf8)),
                 1_000...86_400_000 ~= span.milliseconds
-            else { throw Problem.invalid(path, "is from 1s to 24h, as text") }
+            else { throw Problem.invalid(path, "must be a string with a duration from 1s to 24h") }
             return .own(milliseconds: span.milliseconds)
         default: return .own(milliseconds: try number(path, 1_000...86_400_000))
         }
@@ -184,13 +187,13 @@ struct TransactionReader {
             }
             limit = try reader.uint64()
             guard 1...UInt64(Transaction.listCount) ~= limit ?? 0 else {
-                throw Problem.invalid(path + ".limit", "is from 1 to \(Transaction.listCount)")
+                throw Problem.invalid(path + ".limit", "must be from 1 to \(Transaction.listCount)")
             }
         }
         if target.isRange {
             return .list(try target.range(limits), limit: limit.map { Int($0) } ?? limits.pageCount)
         }
-        if limit != nil { throw Problem.invalid(path + ".limit", "goes with prefix, or start and end") }
+        if limit != nil { throw Problem.invalid(path + ".limit", "requires prefix, or start and end") }
         return .get(key: try target.key(limits))
     }
 
@@ -210,10 +213,10 @@ struct TransactionReader {
         guard target.isRange || all else {
             return .delete(key: try target.key(limits), returnPrevious: returnsPrevious)
         }
-        if returnsPrevious { throw Problem.invalid(path + ".prev", "goes with key") }
+        if returnsPrevious { throw Problem.invalid(path + ".prev", "can only be used with key") }
         let range = all && !target.isRange ? .all : try target.range(limits)
         guard (range == .all) == all else {
-            throw Problem.invalid(path, "deletes every key: that, and only that, needs \"all\":true")
+            throw Problem.invalid(path, "must have \"all\":true if and only if it deletes every key")
         }
         return .deleteRange(range)
     }
@@ -244,7 +247,7 @@ struct TransactionReader {
             case "queue": queue = try queueName(path)
             case "body" where body == nil: body = try reader.bytes()
             case "body_b64" where body == nil: body = try reader.base64()
-            case "body", "body_b64": throw Problem.invalid(path, "body and body_b64 exclude each other")
+            case "body", "body_b64": throw Problem.invalid(path, "may have only one of body and body_b64")
             case "priority": message.priority = UInt8(try number(path + ".priority", 0...255))
             case "delay_ms":
                 message.delay = try number(path + ".delay_ms", 0...Store.Limits.queueMilliseconds)
@@ -253,7 +256,7 @@ struct TransactionReader {
             case "dedupe":
                 let id = try reader.string()
                 guard Store.Limits.isDedupeID(id) else {
-                    throw Problem.invalid(path + ".dedupe", "has 1 to \(Store.Limits.dedupeBytes) bytes")
+                    throw Problem.invalid(path + ".dedupe", "must be 1 to \(Store.Limits.dedupeBytes) bytes")
                 }
                 message.dedupe = id
             default: throw Problem.unknownMember(name, under: path + ".", among: Self.enqueueNames)
@@ -264,7 +267,11 @@ struct TransactionReader {
         guard body.count <= Store.Limits.messageBytes else {
             throw Problem(
                 .contentTooLarge,
-                "a message has up to \(Store.Limits.messageBytes) bytes, that of \(path) has \(body.count)")
+                """
+                a message must be at most \(Store.Limits.messageBytes) bytes; the one in \(path) has \
+                \(body.count)
+                """
+            )
         }
         message.body = body
         return .enqueue(queue: queue, message)
@@ -283,7 +290,7 @@ struct TransactionReader {
             case "receipt":
                 receipt = Receipt(try reader.string())
                 if receipt == nil {
-                    throw Problem.invalid(path + ".receipt", "is what Parley-Receipt said with the message")
+                    throw Problem.invalid(path + ".receipt", "must be the message's Parley-Receipt")
                 }
             default: throw Problem.unknownMember(name, under: path + ".", among: ["queue", "receipt"])
             }
@@ -297,7 +304,7 @@ struct TransactionReader {
         let name = try reader.string()
         guard Store.Limits.isName(name) else {
             throw Problem.invalid(
-                path + ".queue", "has 1 to \(Store.Limits.nameBytes) bytes and no control characters")
+                path + ".queue", "must be 1 to \(Store.Limits.nameBytes) bytes without control characters")
         }
         return name
     }
@@ -305,13 +312,13 @@ struct TransactionReader {
     private mutating func number(_ path: String, _ range: ClosedRange<Int64>) throws -> Int64 {
         let number = try reader.int64()
         guard range.contains(number) else {
-            throw Problem.invalid(path, "is from \(range.lowerBound) to \(range.upperBound)")
+            throw Problem.invalid(path, "must be from \(range.lowerBound) to \(range.upperBound)")
         }
         return number
     }
 }
 
-/// The key or the keys that a guard or an operation is about.
+/// The key or key range of a guard or an operation.
 struct Target {
     static let names = ["key", "key_b64", "prefix", "start", "end"]
 
@@ -324,16 +331,16 @@ struct Target {
     init(_ path: String) { self.path = path }
 
     var isRange: Bool { prefix != nil || start != nil || end != nil }
-    /// Whether nothing was said.
+    /// Whether neither a key nor a range was specified.
     var isEmpty: Bool { key == nil && !isRange }
 
-    /// Reads a member if it is one of these.
+    /// Parses a key or range member. Returns false if `name` is not one of them.
     mutating func take(_ name: String, _ reader: inout JSONReader) throws -> Bool {
         switch name {
         case "key" where key == nil: key = try reader.bytes()
         case "key_b64" where key == nil: key = try reader.base64()
         case "key", "key_b64":
-            throw Problem.invalid(path, "key and key_b64 exclude each other")
+            throw Problem.invalid(path, "may have only one of key and key_b64")
         case "prefix": prefix = try reader.bytes()
         case "start": start = try reader.bytes()
         case "end": end = try reader.bytes()
@@ -344,11 +351,11 @@ struct Target {
 
     func key(_ limits: NativeAPI.Limits) throws(Problem) -> [UInt8] {
         guard let key, !isRange else {
-            throw Problem.invalid(path + ".key", isRange ? "excludes a range" : "is missing")
+            throw Problem.invalid(path + ".key", isRange ? "cannot be combined with a range" : "is missing")
         }
         guard !key.isEmpty, key.count <= limits.keyBytes else {
             throw Problem(
-                .badKey, "a key has 1 to \(limits.keyBytes) bytes, that of \(path) has \(key.count)")
+                .badKey, "a key must be 1 to \(limits.keyBytes) bytes; the one in \(path) has \(key.count)")
         }
         return key
     }
@@ -358,11 +365,11 @@ struct Target {
             throw Problem.invalid(path, "needs prefix, or start and end, and nothing else")
         }
         for bound in [prefix, start, end] where bound?.count ?? 0 > limits.keyBytes {
-            throw Problem(.badKey, "a bound has up to \(limits.keyBytes) bytes, one of \(path) has more")
+            throw Problem(.badKey, "a range bound in \(path) is longer than \(limits.keyBytes) bytes")
         }
         if let prefix { return .prefix(prefix) }
         let range = KeyRange(start: start ?? [], end: end)
-        if range.isEmpty { throw Problem.invalid(path + ".start", "has to come before end") }
+        if range.isEmpty { throw Problem.invalid(path + ".start", "must sort before end") }
         return range
     }
 }

@@ -1,4 +1,4 @@
-// Plans for watches: what is to be told, from where on, and in which form.
+// Parsing of watch requests: the key ranges, the start revision and the stream format.
 
 import HTTP
 import JSON
@@ -6,11 +6,11 @@ import Primitives
 import Store
 public import WatchProtocol
 
-/// A stream of changes.
+/// A request for a stream of key changes.
 public struct WatchQuery: Sendable {
-    /// What is to be told. Without ranges of its own it would be empty, so there is at least one.
+    /// The watch to start, which has at least one range.
     public let request: WatchRequest
-    /// The last revision that the client was told of, if it goes on with a stream.
+    /// The last revision that the client received, if it is resuming a stream.
     var seen: Revision?
 }
 
@@ -34,7 +34,7 @@ extension NativeAPI {
         return try planWatch(parts, asked)
     }
 
-    /// What is wanted of every range.
+    /// Parses the options that apply to every range.
     private func options(of parameters: Parameters) throws(Problem) -> WatchPart {
         var part = WatchPart(range: .all)
         part.only = try parameters.choice(.only, of: WatchPart.Kind.self, words: "put or delete")
@@ -53,7 +53,7 @@ extension NativeAPI {
         (request.most, request.wait) = try streamEnd(parameters)
         if let interval = try parameters.span(.bookmarks, most: .seconds(3600)) {
             guard interval >= .milliseconds(100) else {
-                throw Problem(.badDuration, "bookmarks come every 100 ms at the most")
+                throw Problem(.badDuration, "bookmarks must be at least 100ms")
                     .with("parameter", .text(Parameter.bookmarks.rawValue))
             }
             request.bookmarks = interval
@@ -70,12 +70,13 @@ extension NativeAPI {
         return try parameters.revision(.from).map { .from($0) } ?? .now
     }
 
-    /// A browser that takes a stream up again repeats the URL and says how far it was: that counts more.
+    /// Parses `Last-Event-ID`. It overrides the URL's start, because a reconnecting browser repeats the
+    /// original URL.
     private func lastSeen(_ asked: Asked) throws(Problem) -> Revision? {
         guard let last = asked.request.field("last-event-id") else { return nil }
         guard let revision = decimal(Array(last)), revision < .max else {
             throw Problem(
-                .badRequest, "Last-Event-ID is the id of an event of such a stream, not '\(readable(last))'"
+                .badRequest, "Last-Event-ID must be an event id from a watch stream, not '\(readable(last))'"
             )
             .with("header", .text("Last-Event-ID"))
         }
@@ -83,9 +84,9 @@ extension NativeAPI {
     }
 }
 
-/// Reads `{"watches":[{"id":"x","prefix":"a/"},…]}`.
+/// Parses `{"watches":[{"id":"x","prefix":"a/"},…]}`.
 private struct WatchReader {
-    /// How many ranges a stream has at most.
+    /// The maximum number of ranges per stream.
     static let count = 128
     static let idBytes = 128
 
@@ -115,12 +116,12 @@ private struct WatchReader {
             try reader.beginArray()
             while try reader.nextElement() {
                 guard list.count < Self.count else {
-                    throw Problem.invalid("watches", "has up to \(Self.count) ranges")
+                    throw Problem.invalid("watches", "may have at most \(Self.count) ranges")
                 }
                 let part = try part(list.count)
                 guard !list.contains(where: { $0.id == part.id }) else {
                     throw Problem.invalid(
-                        "watches[\(list.count)].id", "is '\(part.id ?? "")', as that of another range")
+                        "watches[\(list.count)].id", "'\(part.id ?? "")' is already used by another range")
                 }
                 list.append(part)
             }
@@ -141,12 +142,12 @@ private struct WatchReader {
             case "id":
                 let id = try reader.string()
                 guard id.utf8.count <= Self.idBytes else {
-                    throw Problem.invalid(path + ".id", "has up to \(Self.idBytes) bytes")
+                    throw Problem.invalid(path + ".id", "must be at most \(Self.idBytes) bytes")
                 }
                 part.id = id
             case "key" where key == nil: key = try reader.bytes()
             case "key_b64" where key == nil: key = try reader.base64()
-            case "key", "key_b64": throw Problem.invalid(path, "key and key_b64 exclude each other")
+            case "key", "key_b64": throw Problem.invalid(path, "may have only one of key and key_b64")
             case "prefix": prefix = try reader.bytes()
             case "start": start = try reader.bytes()
             case "end": end = try reader.bytes()
@@ -154,7 +155,7 @@ private struct WatchReader {
             case "prev": part.withPrevious = try reader.bool()
             case "only":
                 guard let only = WatchPart.Kind(rawValue: try reader.string()) else {
-                    throw Problem.invalid(path + ".only", "is put or delete")
+                    throw Problem.invalid(path + ".only", "must be put or delete")
                 }
                 part.only = only
             default: throw Problem.unknownMember(name, under: path + ".", among: Self.names)
@@ -172,7 +173,7 @@ private struct WatchReader {
             throw Problem.invalid(path, "needs one of key, prefix, or start and end")
         }
         for bytes in [key, prefix, start, end] where bytes?.count ?? 0 > limits.keyBytes {
-            throw Problem(.badKey, "a key has up to \(limits.keyBytes) bytes, one of \(path) has more")
+            throw Problem(.badKey, "a key in \(path) is longer than \(limits.keyBytes) bytes")
         }
         if let key {
             guard !key.isEmpty else { throw Problem(.badKey, "the key of \(path) is empty") }
@@ -180,7 +181,7 @@ private struct WatchReader {
         }
         if let prefix { return .prefix(prefix) }
         let range = KeyRange(start: start ?? [], end: end)
-        if range.isEmpty { throw Problem.invalid(path + ".start", "has to come before end") }
+        if range.isEmpty { throw Problem.invalid(path + ".start", "must sort before end") }
         return range
     }
 }

@@ -1,4 +1,4 @@
-// Plans for what changes the keyspace.
+// Parsing of key writes.
 
 import HTTP
 import Primitives
@@ -11,12 +11,16 @@ extension NativeAPI {
         if request.body.isEmpty, request.field("content-length") == nil,
             request.field("transfer-encoding") == nil
         {
-            throw Problem(.lengthRequired, "PUT needs a body; an empty value is stored with -d ''")
+            throw Problem(.lengthRequired, "PUT needs a body; use -d '' to store an empty value")
         }
         guard request.body.count <= settings.limits.valueBytes else {
             throw Problem(
                 .contentTooLarge,
-                "a value has up to \(settings.limits.valueBytes) bytes, this one has \(request.body.count)")
+                """
+                a value must be at most \(settings.limits.valueBytes) bytes; this one has \
+                \(request.body.count)
+                """
+            )
         }
         let (condition, source) = try condition(asked)
         let returnPrevious = try asked.parameters.flag(.prev)
@@ -33,14 +37,14 @@ extension NativeAPI {
         return .write(try write(.operation(operation), .put(key: key), asked, condition: source))
     }
 
-    /// The content type that a value is stored with. What curl says of any data means nothing.
+    /// Returns the content type to store with a value. The form type that curl sends by default is ignored.
     private func contentType(_ request: HTTP.Request) throws(Problem) -> String? {
         guard let field = request.field("content-type"), !field.isEmpty else { return nil }
         let type = String(decoding: field, as: UTF8.self)
         guard type.lowercased() != "application/x-www-form-urlencoded" else { return nil }
         guard field.count <= Store.Limits.typeBytes, field.allSatisfy({ 32...126 ~= $0 }) else {
             throw Problem(
-                .badRequest, "a Content-Type has up to \(Store.Limits.typeBytes) bytes of ASCII here")
+                .badRequest, "Content-Type must be at most \(Store.Limits.typeBytes) bytes of ASCII")
         }
         return type
     }
@@ -48,7 +52,7 @@ extension NativeAPI {
     func planDelete(_ asked: Asked) throws(Problem) -> Plan {
         let key = try checked(key: asked.capture)
         let (condition, source) = try condition(asked)
-        if condition == .absent { throw Problem(.badRequest, "DELETE takes no If-None-Match") }
+        if condition == .absent { throw Problem(.badRequest, "DELETE does not support If-None-Match") }
         let operation = Operation.delete(
             key: key, guard: condition, returnPrevious: try asked.parameters.flag(.prev),
             mustExist: try asked.parameters.flag(.mustExist))
@@ -61,12 +65,12 @@ extension NativeAPI {
             throw Problem(.badRequest, "POST on a key needs op=incr; to store a value use PUT")
         }
         guard op.elementsEqual("incr".utf8) else {
-            throw asked.parameters.bad(.op, op, "is incr")
+            throw asked.parameters.bad(.op, op, "must be incr")
         }
         var amount: Int64 = 1
         if let by = asked.parameters[.by] {
             guard let number = signedDecimal(by) else {
-                throw asked.parameters.bad(.by, by, "is a whole number of 64 bits such as 1 or -1")
+                throw asked.parameters.bad(.by, by, "must be a 64-bit integer such as 1 or -1")
             }
             amount = number
         }
@@ -81,7 +85,8 @@ extension NativeAPI {
                 .badRequest, "deleting every key needs all=true; otherwise give prefix, or start and end")
         }
         if all && range != .all {
-            throw Problem(.badRequest, "all=true is for every key and goes without prefix, start or end")
+            throw Problem(
+                .badRequest, "all=true deletes every key and cannot be combined with prefix, start or end")
         }
         return .write(try write(.operation(.deleteRange(range)), .deleteRange, asked))
     }
@@ -93,7 +98,12 @@ extension NativeAPI {
         }
         guard let keep = try asked.parameters.number(.keep, in: 0...(.max)) else {
             throw Problem(
-                .badRequest, "compact needs revision=, the oldest to keep, or keep=, how many to keep")
+                .badRequest,
+                """
+                compact needs revision= (the oldest revision to keep) or keep= (the number of revisions to \
+                keep)
+                """
+            )
         }
         return .write(try write(.compactKeeping(keep), .compact, asked))
     }
@@ -109,8 +119,8 @@ extension NativeAPI {
             once: once ?? key, fences: try fences(asked))
     }
 
-    /// The guard that the headers or parameters ask for, and which of them. Two conditions at once are
-    /// refused: dropping one would make the write less conditional than it was meant.
+    /// Returns the write's guard and the header or parameter that set it. Two conditions are rejected,
+    /// because ignoring one would weaken the check that the client intended.
     private func condition(_ asked: Asked) throws(Problem) -> (
         condition: Guard?, source: WritePlan.Condition?
     ) {
@@ -133,28 +143,29 @@ extension NativeAPI {
         case .any: return (.exists, .ifMatch)
         case .revisions(let revisions):
             guard revisions.count <= 1 else {
-                throw Problem(.badRequest, "If-Match on a write takes one revision, not a list")
+                throw Problem(.badRequest, "If-Match on a write must be one revision, not a list")
             }
-            // A tag that none of our keys can have, such as a weak one, matches nothing (RFC 9110, 13.1.1).
+            // A tag that no key can have, such as a weak one, matches nothing (RFC 9110, 13.1.1).
             return (.revision(revisions.first ?? WritePlan.noRevision), .ifMatch)
         case nil: break
         }
         guard noneMatch == .any else {
-            throw Problem(.badRequest, "If-None-Match on a write takes only *: create, but never overwrite")
+            throw Problem(
+                .badRequest, "If-None-Match on a write must be *, which creates but never overwrites")
         }
         return (.absent, .ifNoneMatch)
     }
 
-    /// The keys that `prefix`, or `start` and `end`, name; every key if none of them is given.
+    /// Returns the range that `prefix`, or `start` and `end`, specify; all keys if none is set.
     func range(_ parameters: Parameters) throws(Problem) -> (range: KeyRange, prefixCount: Int) {
         try parameters.refuse(.start, .end, with: .prefix)
         for name in [Parameter.prefix, .start, .end] {
             guard let value = parameters[name], value.count > settings.limits.keyBytes else { continue }
-            throw Problem(.badKey, "\(name.rawValue) has up to \(settings.limits.keyBytes) bytes")
+            throw Problem(.badKey, "\(name.rawValue) must be at most \(settings.limits.keyBytes) bytes")
         }
         if let prefix = parameters[.prefix] { return (.prefix(prefix), prefix.count) }
         let range = KeyRange(start: parameters[.start] ?? [], end: parameters[.end])
-        if range.isEmpty { throw Problem(.badRequest, "start has to come before end") }
+        if range.isEmpty { throw Problem(.badRequest, "start must sort before end") }
         return (range, 0)
     }
 }

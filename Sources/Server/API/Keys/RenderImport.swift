@@ -1,4 +1,4 @@
-// The answer to an import: a line for each line, and a last one that counts.
+// The response to an import: one result per input line, then a summary line.
 
 public import HTTP
 import JSON
@@ -6,10 +6,10 @@ import Primitives
 import Store
 
 extension NativeAPI {
-    /// The response to an import that has finished.
+    /// Renders a finished import.
     ///
-    /// If no command reached the store, or the first was refused there, it is the problem of the first.
-    /// Otherwise the status is 200 and each line has its own revision or error.
+    /// If the first command did not reach the store or was rejected there, the response is that command's
+    /// error. Otherwise the status is 200 and each line has its own revision or error.
     public func render(import plan: ImportPlan, context: AnswerContext) -> HTTP.Response {
         if let code = plan.failure { return problem(code, traits: plan.traits, context: context) }
         if case .outcome(.refused(let refusal)) = plan.rejection {
@@ -28,8 +28,8 @@ extension NativeAPI {
         return response
     }
 
-    /// Why a command of an import was refused: all but a malformed one have to do with its idempotency key or
-    /// its fences. A token that was lost does not come back.
+    /// Converts a rejected import command to a problem. A stale fencing token never becomes valid again, so
+    /// later commands fail the same way.
     fileprivate static func importProblem(_ refusal: Refusal) -> Problem {
         switch refusal {
         case .keyReused: keyReused
@@ -37,7 +37,7 @@ extension NativeAPI {
         case .fenceStale(let fence, let current): problem(fence, current: current)
         case .coordination(let refusal): problem(refusal)
         case .preconditionFailed: Problem(.alreadyExists, "the key exists")
-        default: Problem(.internal, "the store refused the command; nothing was changed")
+        default: Problem(.internal, "the store rejected the command; nothing was changed")
         }
     }
 }
@@ -61,7 +61,7 @@ struct ImportReport: Sendable {
         for bad in badLines { write(bad.line, .failed(bad.code, bad.detail)) }
     }
 
-    /// Adds the result of the put at `place` in a command.
+    /// Adds the result of the put at `index` in a command.
     mutating func add(line: Int, place: Int, of outcome: BatchOutcome) {
         write(line, result(place, of: outcome))
     }
@@ -119,7 +119,7 @@ struct ImportReport: Sendable {
         case .outcome(.refused(let refusal)):
             let problem = NativeAPI.importProblem(refusal)
             return .failed(problem.code, problem.detail)
-        case .outcome: return .failed(.internal, "the store's answer is not that to an import")
+        case .outcome: return .failed(.internal, "the store returned an unexpected result for an import")
         case .failed(let code): return .failed(code, code.entry.cause)
         }
     }

@@ -1,11 +1,11 @@
-// Answers of the past by the clock.
+// Reads at a past wall-clock time.
 
 import HTTP
 import Primitives
 import Store
 
 extension NativeAPI {
-    /// The answer to a read of an instant: that of its revision, and when that was committed.
+    /// Renders a read at `instant`: the read at the matching revision, plus that revision's commit time.
     func render(
         _ plan: ReadPlan, at instant: WallTime, keyspace: borrowing Keyspace, context: AnswerContext,
         isFinal: Bool
@@ -36,7 +36,7 @@ extension NativeAPI {
         }
     }
 
-    /// The revision that a parameter means.
+    /// Resolves a revision or timestamp parameter to a revision.
     func revision(
         _ moment: Moment, of name: Parameter, _ keyspace: borrowing Keyspace, _ context: AnswerContext
     ) throws(Problem) -> Revision {
@@ -52,7 +52,10 @@ extension NativeAPI {
             guard instant <= now else {
                 throw Problem(
                     .futureRevision,
-                    "\(name.rawValue) is \(instant.rfc3339), in the future; it is \(now.rfc3339) here"
+                    """
+                    \(name.rawValue) is \(instant.rfc3339), which is in the future; this node's time is \
+                    \(now.rfc3339)
+                    """
                 ).with("parameter", .text(name.rawValue)).with("time", .text(now.rfc3339))
                     .with("current_revision", .number(keyspace.revision.rawValue))
             }
@@ -60,7 +63,7 @@ extension NativeAPI {
                 let oldest = keyspace.oldestTime?.rfc3339 ?? ""
                 throw Problem(
                     .compacted,
-                    "\(name.rawValue) is \(instant.rfc3339), but history before \(oldest) was dropped"
+                    "\(name.rawValue) is \(instant.rfc3339), but the history before \(oldest) was compacted"
                 ).with("parameter", .text(name.rawValue)).with("oldest_time", .text(oldest))
                     .with("compact_revision", .number(keyspace.compactRevision.rawValue))
                     .with("current_revision", .number(keyspace.revision.rawValue))
@@ -71,7 +74,7 @@ extension NativeAPI {
 }
 
 extension ReadPlan.Target {
-    /// The same read of an earlier revision, where it can be.
+    /// Returns the same read at an earlier revision, if the target supports that.
     fileprivate func read(at revision: Revision) -> ReadPlan.Target {
         switch self {
         case .key(var query):

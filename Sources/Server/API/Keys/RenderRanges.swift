@@ -1,4 +1,4 @@
-// Answers to lists of keys.
+// Responses to key listings.
 
 import HTTP
 import JSON
@@ -54,7 +54,7 @@ extension NativeAPI {
             found = change.row.withKeyIn(range)
             return !found
         }
-        // If the history is gone, nobody can tell, and the client is better told.
+        // If the history was compacted, assume a change rather than risk missing one.
         if case .failure = result { return after < keyspace.revision }
         return found
     }
@@ -139,14 +139,15 @@ extension NativeAPI {
 }
 
 extension Row {
-    /// Whether the key is in a range, without a copy of it.
+    /// Whether the key is in `range`. Does not copy the key.
     func withKeyIn(_ range: KeyRange) -> Bool {
         unsafe withKey { key in unsafe range.contains(key) }
     }
 }
 
 extension JSONWriter {
-    /// Bytes as an element of a list: text if they are UTF-8, else an object with their base 64.
+    /// Writes bytes as an array element: a string if they are valid UTF-8, otherwise an object with their
+    /// Base64.
     mutating func bytesElement(_ bytes: [UInt8]) {
         if let text = String(validating: bytes, as: UTF8.self) { return string(text) }
         beginObject()
@@ -155,7 +156,7 @@ extension JSONWriter {
     }
 }
 
-/// The lines of a long list, made a part at a time from one state of the store, however long that takes.
+/// Produces a long NDJSON listing in chunks, all from one snapshot of the store.
 public struct RangeLines: Sendable {
     private let api: NativeAPI
     private let keyspace: Keyspace
@@ -181,8 +182,8 @@ public struct RangeLines: Sendable {
         self.withValues = withValues
     }
 
-    /// The next lines, about `bytes` of them; nil when all were given. They may be none if none of the next
-    /// keys belongs to the list.
+    /// Returns the next chunk of about `bytes` bytes, or nil at the end. A chunk is empty if none of the
+    /// scanned keys matched.
     public mutating func next(atLeast bytes: Int = 64 << 10) -> [UInt8]? {
         if isDone { return nil }
         var json = JSONWriter(capacity: bytes + 1024)
@@ -210,11 +211,11 @@ public struct RangeLines: Sendable {
         return lines.isEmpty && isDone ? nil : lines
     }
 
-    /// So many keys are looked at in one go.
+    /// The maximum number of keys scanned per chunk.
     private static var looks: Int { 10_000 }
 
-    /// A failure in the middle, as the last line. The state is held, so only its own limits can bring it
-    /// about.
+    /// Renders a mid-stream error as the last line. The snapshot is immutable, so only a revision outside its
+    /// bounds can cause one.
     private func line(_ error: ReadError) -> [UInt8] {
         let problem =
             switch error {

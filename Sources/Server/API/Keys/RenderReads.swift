@@ -1,4 +1,4 @@
-// Answers to reads of one key.
+// Responses to reads.
 
 public import HTTP
 import JSON
@@ -6,26 +6,27 @@ import Primitives
 public import Store
 public import WatchProtocol
 
-/// What a read came to. The rare cases are boxed: the largest one would be copied with each answer.
+/// The result of rendering a read. The rare cases are boxed, because otherwise every result would be as large
+/// as the largest case.
 public enum ReadAnswer: Sendable {
-    /// This is the answer.
+    /// A complete response.
     case answer(HTTP.Response)
-    /// The answer's head; the body comes in parts from the second value.
+    /// A response head, and a listing that produces the body in chunks.
     indirect case stream(HTTP.Response, RangeLines)
-    /// The answer's head; the body comes from the node's watches.
+    /// A response head, and a watch that produces the body.
     indirect case watch(HTTP.Response, WatchRequest)
-    /// The answer's head; the body tells how a lock or an election stands, again and again.
+    /// A response head, and a lock or election watch that produces the body.
     indirect case seatWatch(HTTP.Response, SeatWatch)
-    /// It takes long to make the answer: ask again where nobody has to wait for that, and say so with
-    /// ``AnswerContext/mayTakeLong``.
+    /// The response is too slow to render on the event loop. Render it again on another thread, with
+    /// ``ResponseContext/isOffloaded`` set.
     case long
-    /// Nothing has changed yet: ask again when something did, and at the end of the wait with `isFinal`.
+    /// Nothing has changed yet. Render again after a change, and with `isFinal` when the wait ends.
     case wait
 }
 
 extension NativeAPI {
-    /// The answer to a read. With ``ReadPlan/wait`` it may be ``ReadAnswer/wait`` unless `isFinal` says that
-    /// the time is up.
+    /// Renders a read. A long poll (``ReadPlan/wait``) may return ``ReadResult/wait``, unless `isFinal` is
+    /// set.
     public func render(
         read plan: ReadPlan, keyspace: borrowing Keyspace, context: AnswerContext, isFinal: Bool = false
     ) -> ReadAnswer {
@@ -34,7 +35,7 @@ extension NativeAPI {
             return render(plan, at: at, keyspace: keyspace, context: context, isFinal: isFinal)
         }
         let mayWait = plan.wait != nil && !isFinal
-        // A browser's stream is told in another way.
+        // Server-sent event streams report this error in the stream instead.
         if !plan.traits.flags.contains(.events),
             let problem = Self.otherHistory(than: plan.knownRevision, keyspace.revision, context)
         {
@@ -129,7 +130,7 @@ extension NativeAPI {
             addTag(row.modRevision, to: &response)
             return response
         }
-        // Values are anybody's bytes: a browser must neither guess their type nor run them.
+        // Values are untrusted, so a browser must neither sniff their type nor execute them.
         var response = HTTP.Response(status: 200, body: row.value)
         response.setField("Content-Type", row.type ?? "application/octet-stream")
         response.addField("X-Content-Type-Options", "nosniff" as StaticString)
@@ -147,16 +148,16 @@ extension NativeAPI {
         if let lease = row.lease { response.addField("Parley-Lease", Array(lease.utf8)) }
     }
 
-    /// Whether the key is another than the one that the client knows.
+    /// Whether the key differs from the version that the client has.
     private func isNews(_ row: Row?, _ query: KeyQuery, keyspace: borrowing Keyspace) -> Bool {
         if let tags = query.ifNoneMatch { return !tags.contains(row?.modRevision) }
         guard let after = query.after else { return true }
         if let row {
             return row.modRevision > after || (row.modRevision < after && after < keyspace.firstRevision)
         }
-        // The key is absent. That is news if it was deleted after `after`; if the history since then is gone,
-        // nobody can tell, and the client is better told. After revision 0 nothing can have been deleted that
-        // the client knew: it waits for the key to be made.
+        // The key is absent, which is a change if it was deleted after `after`. If that history was
+        // compacted, assume that it was. With `after` 0 the client has seen no version and is waiting for the
+        // key to be created.
         if after == .zero { return false }
         if after < keyspace.compactRevision { return true }
         return !keyspace.history(of: query.key, after: after, limit: 1).changes.isEmpty
@@ -166,8 +167,10 @@ extension NativeAPI {
         mismatch key: [UInt8], _ row: Row?, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
         let state = row.map { "is at revision \($0.modRevision)" } ?? "does not exist"
-        var problem = Problem(.preconditionFailed, "key '\(readable(key))' \(state), If-Match said another")
-            .with("key", .bytes(key))
+        var problem = Problem(
+            .preconditionFailed, "key '\(readable(key))' \(state), which does not match If-Match"
+        )
+        .with("key", .bytes(key))
         if let row { problem = problem.with("current_revision", .number(row.modRevision.rawValue)) }
         return self.problem(problem, traits: traits, context: context)
     }

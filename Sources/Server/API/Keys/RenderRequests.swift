@@ -1,4 +1,4 @@
-// Answers about requests and what became of them.
+// Responses about the outcome of an earlier request.
 
 import HTTP
 import JSON
@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 extension NativeAPI {
-    /// The answer to a question about a request.
+    /// Renders the response to a request lookup.
     func render(
         _ request: RequestName, shown: [UInt8], keyspace: borrowing Keyspace, traits: RequestTraits,
         context: AnswerContext
@@ -17,7 +17,7 @@ extension NativeAPI {
         let state = keyspace.state(of: request)
         if case .key = request, state == .unknown {
             let problem = Problem(
-                .requestNotFound, "no request with that idempotency key was carried out, or not of late")
+                .requestNotFound, "no request with that idempotency key was applied recently")
             return self.problem(problem, traits: traits, context: context)
         }
         return json(revision: keyspace.revision, traits: traits, context: context) { json in
@@ -27,7 +27,7 @@ extension NativeAPI {
         }
     }
 
-    /// The answer to a wish to cancel a request.
+    /// Renders the response to a cancellation.
     func render(
         _ state: RequestState, shown: [UInt8], plan: WritePlan, context: AnswerContext
     ) -> HTTP.Response {
@@ -49,12 +49,12 @@ extension NativeAPI {
         case .never: json.field("outcome", "never")
         case .expired:
             json.field("outcome", "expired")
-            json.field("detail", "the request is older than what is remembered")
+            json.field("detail", "the request is too old for its outcome to be retained")
         case .unknown:
             json.field("outcome", "pending")
             json.field(
                 "detail",
-                "it was not carried out so far; POST /requests/{id}/cancel makes sure that it never will be")
+                "it has not been applied so far; POST /requests/{id}/cancel ensures that it never will be")
         }
     }
 }
@@ -69,7 +69,7 @@ extension Verdict {
         }
     }
 
-    /// The status that the answer had.
+    /// The HTTP status of the original response.
     fileprivate var status: Int? {
         switch self {
         case .applied: 200

@@ -1,4 +1,4 @@
-// Answers to transactions.
+// Responses to transactions.
 
 import HTTP
 import JSON
@@ -89,7 +89,7 @@ extension NativeAPI {
             json.beginObject()
             write(outcome, of: nested, revision: nil, to: &json)
             json.endObject()
-        default: preconditionFailure("\(result) is no result of \(step)")
+        default: preconditionFailure("\(result) is not a result of \(step)")
         }
     }
 
@@ -114,7 +114,7 @@ extension NativeAPI {
         json.endArray()
     }
 
-    /// Writes what a guard was about that compares a lease or a token, and what was found in its place.
+    /// Writes the expected and actual values of a failed lease or lock guard.
     private static func write(
         what condition: Transaction.Condition, found: FailedCondition, to json: inout JSONWriter
     ) {
@@ -136,7 +136,7 @@ extension NativeAPI {
         }
     }
 
-    /// The problem that a refused transaction is.
+    /// Converts a rejected transaction to a problem.
     static func problem(_ refusal: TransactionRefusal, of transaction: Transaction) -> Problem {
         switch refusal {
         case .conditionsFailed(let failed):
@@ -152,14 +152,14 @@ extension NativeAPI {
             let field = Self.field(place, of: transaction)
             let words: String
             switch reason {
-            case .notAnInteger: words = "the value is not the decimal text of a 64-bit integer"
-            case .overflow: words = "the value would leave the range of 64-bit integers"
+            case .notAnInteger: words = "the value is not a decimal 64-bit integer"
+            case .overflow: words = "the value would overflow a 64-bit integer"
             case .queue(let refusal): return Self.problem(refusal).with("field", .text(field))
             case .full: return Self.problem(CoordinationRefusal.full).with("field", .text(field))
             case .leaseNotFound(let id):
                 return Self.problem(CoordinationRefusal.leaseNotFound(id)).with("field", .text(field))
             }
-            return Problem(.invalid, "\(field) can't be carried out: \(words); nothing was changed")
+            return Problem(.invalid, "\(field) failed: \(words); nothing was changed")
                 .with("errors", .errors([.init(field: field, message: words)]))
         case .tooMuchRead:
             return Problem(
@@ -168,8 +168,8 @@ extension NativeAPI {
         }
     }
 
-    /// Where a step stands, as in `then[1].txn.then[0]`. Which branch was chosen is told by nothing but the
-    /// steps: where both could be meant, `ops` stands for either.
+    /// Returns a step's JSON path, such as `then[1].txn.then[0]`. The rejection does not record which branch
+    /// ran, so `ops` is used where it could be either.
     private static func field(_ place: [Int], of transaction: Transaction) -> String {
         var words: [String] = []
         var current: Transaction? = transaction
@@ -187,7 +187,7 @@ extension NativeAPI {
         return words.joined(separator: ".")
     }
 
-    /// The answer to a transaction that was evaluated without being committed.
+    /// Renders a transaction that is evaluated but not committed.
     func render(
         _ transaction: Transaction, keyspace: borrowing Keyspace, traits: RequestTraits,
         context: AnswerContext
@@ -210,8 +210,8 @@ extension NativeAPI {
 }
 
 extension Transaction.Condition {
-    /// How an answer calls what was found in place of what was wanted; nil for a value, which may be large,
-    /// and for the revision, which is told anyhow.
+    /// The JSON field for a failed guard's actual value. Nil for a key's value, which may be large, and for
+    /// values that are written separately.
     fileprivate var actualName: String? {
         switch self {
         case .value, .revision, .lease, .leaseExists, .held: nil

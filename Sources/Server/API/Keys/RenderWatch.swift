@@ -1,4 +1,4 @@
-// Answers to watches: the head of a stream, and the errors that end one.
+// Responses to watches: the stream head, and the errors that end a stream.
 
 import HTTP
 import JSON
@@ -17,11 +17,13 @@ extension NativeAPI {
             guard traits.flags.contains(.events) else {
                 return .answer(self.problem(problem, traits: traits, context: context))
             }
-            // A browser would ask for the same again and again. It is told, and goes on from here.
+            // A browser would retry the same request forever, so send the error as an event and continue from
+            // the current revision.
             head.body += Array("id: \(keyspace.revision)\n".utf8) + line(problem, .events, context: context)
             request.start = .from(keyspace.revision.next)
         }
-        // Said at once: who did not mean to wait sees that the cluster has another history.
+        // Report a future start revision immediately, so that a client can notice that the cluster has a
+        // different history.
         if request.filter.format == .lines, case .from(let revision) = request.start,
             revision > keyspace.revision.next
         {
@@ -33,7 +35,7 @@ extension NativeAPI {
         return traits.flags.contains(.isHead) ? .answer(head) : .watch(head, request)
     }
 
-    /// Why changes from there on can't be told.
+    /// Returns the error for a start revision that is compacted or belongs to a different history.
     private func gap(
         in query: WatchQuery, _ keyspace: borrowing Keyspace, _ context: AnswerContext
     ) -> Problem? {
@@ -43,14 +45,14 @@ extension NativeAPI {
         return query.seen.flatMap { Self.otherHistory(than: $0, keyspace.revision, context) }
     }
 
-    /// The last piece of a stream whose next changes were compacted away.
+    /// Renders the last item of a stream whose next changes were compacted.
     public func compactedLine(
         _ compact: Revision, _ current: Revision, _ format: WatchFormat, context: AnswerContext
     ) -> [UInt8] {
         line(Self.compactedWatch(compact, current), format, context: context)
     }
 
-    /// The last piece of a stream that could not take what it was given.
+    /// Renders the last item of a stream whose client reads too slowly.
     public func slowConsumerLine(_ format: WatchFormat, context: AnswerContext) -> [UInt8] {
         line(Problem(.slowConsumer), format, context: context)
     }

@@ -1,4 +1,4 @@
-// Answers to writes.
+// Responses to writes.
 
 import Clocks
 public import HTTP
@@ -7,7 +7,7 @@ import Primitives
 public import Store
 
 extension NativeAPI {
-    /// The answer to a write whose outcome is known.
+    /// Renders a write whose outcome is known.
     public func render(
         write plan: WritePlan, outcome: Store.Outcome, context: AnswerContext
     ) -> HTTP.Response {
@@ -42,7 +42,7 @@ extension NativeAPI {
             guard let answer = render(coordinated: outcome, plan: plan, context: context) else { break }
             return answer
         case .refused(.compacted(let compact, _)):
-            // Who wants to keep so many revisions has that already.
+            // The history is already no longer than the client asked to keep.
             if case .compactKeeping = plan.change, case .compact = plan.form {
                 return render(compactedTo: compact, plan: plan, context: context)
             }
@@ -70,14 +70,14 @@ extension NativeAPI {
     ) -> HTTP.Response {
         var (plan, context) = (plan, context)
         context.requestID = request
-        // The times of the first one are not known here.
+        // The original request's timestamps are not known here.
         plan.note(Stamp(), context: [])
         var response = render(write: plan, outcome: original, context: context)
         response.addField("Idempotent-Replayed", "true" as StaticString)
         return response
     }
 
-    /// The answer to what became of a thing that is no key; nil if that was not asked for.
+    /// Renders the outcome of a coordination command; nil if it does not match the plan.
     private func render(
         coordinated outcome: CoordinationOutcome, plan: WritePlan, context: AnswerContext
     ) -> HTTP.Response? {
@@ -144,8 +144,8 @@ extension NativeAPI {
         return response
     }
 
-    /// The body for a key that needs no escaping, which is nearly every one: the same bytes as the writer's,
-    /// for a third of the time.
+    /// Fast path for a key that needs no escaping, as almost all do. Produces the same bytes as `JSONWriter`
+    /// in a third of the time.
     private static func plainBody(_ put: PutOutcome, key: [UInt8]) -> [UInt8]? {
         guard put.previous == nil, put.lease == nil, isPlain(key) else { return nil }
         var body: [UInt8] = []
@@ -163,7 +163,7 @@ extension NativeAPI {
     }
 
     private func render(refused outcome: Outcome, plan: WritePlan, context: AnswerContext) -> HTTP.Response {
-        guard case .refused(let refusal) = outcome else { preconditionFailure("not refused: \(outcome)") }
+        guard case .refused(let refusal) = outcome else { preconditionFailure("not a rejection: \(outcome)") }
         return problem(self.problem(refusal, plan: plan), traits: plan.traits, context: context)
     }
 
@@ -180,8 +180,8 @@ extension NativeAPI {
         case .keyNotFound:
             let problem = Problem(.keyNotFound, "there is no key '\(shown)'")
             return key.map { problem.with("key", .bytes($0)) } ?? problem
-        case .notAnInteger: return .invalid("value", "is not the decimal text of a 64-bit integer")
-        case .overflow: return .invalid("value", "would leave the range of 64-bit integers")
+        case .notAnInteger: return .invalid("value", "is not a decimal 64-bit integer")
+        case .overflow: return .invalid("value", "would overflow a 64-bit integer")
         case .compacted(let compact, let current): return Self.compacted(compact, current)
         case .futureRevision(let current): return Self.future(current)
         case .transaction(let reason):
@@ -195,21 +195,21 @@ extension NativeAPI {
         case .keyReused: return Self.keyReused
         case .malformedCommand:
             return Problem(
-                .internal, "the command could not be read when it was applied; nothing was changed")
+                .internal, "the command could not be decoded when it was applied; nothing was changed")
         }
     }
 
     static var cancelled: Problem {
-        Problem(.requestCancelled, "the request was cancelled before it was carried out")
+        Problem(.requestCancelled, "the request was cancelled before it was applied")
     }
 
     static var keyReused: Problem {
         Problem(
-            .idempotencyKeyReused, "the key was used for a request that differs from this one")
+            .idempotencyKeyReused, "the idempotency key was already used for a different request")
     }
 
-    /// 307 to the same target on the leader, or 503 `no_leader`: the answer to a request that asked to be
-    /// redirected, on a node that does not lead.
+    /// Returns a 307 redirect to the same target on the leader, or 503 `no_leader`. A follower sends this to
+    /// clients that prefer redirects to forwarding.
     public func redirect(
         target: [UInt8], traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -241,10 +241,10 @@ extension NativeAPI {
 }
 
 extension WritePlan {
-    /// A revision that no key is ever at: what a tag comes to that can't be one of ours.
+    /// A revision that no key can have. It stands in for an entity tag that cannot match.
     static let noRevision = Revision(.max)
 
-    /// What the condition said, to follow a sentence on what is.
+    /// A clause that describes the failed condition, to append to the key's actual state.
     var conditionText: String {
         guard let condition, case .operation(let operation) = change else { return "" }
         let wanted: Guard?
@@ -256,14 +256,14 @@ extension WritePlan {
         }
         switch wanted {
         case .revision(Self.noRevision): return ", \(condition.rawValue) named no revision"
-        case .revision(let revision): return ", \(condition.rawValue) said \(revision)"
-        case .exists: return ", \(condition.rawValue) said that it exists"
-        case .absent: return ", \(condition.rawValue) said that it does not exist"
+        case .revision(let revision): return ", \(condition.rawValue) expected \(revision)"
+        case .exists: return ", \(condition.rawValue) expected it to exist"
+        case .absent: return ", \(condition.rawValue) expected it not to exist"
         case nil: return ""
         }
     }
 
-    /// The key that the write is about, if it is about one.
+    /// The key of a single-key write.
     var key: [UInt8]? {
         guard case .operation(let operation) = change else { return nil }
         switch operation.withoutTypes {

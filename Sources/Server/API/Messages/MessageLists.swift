@@ -1,4 +1,4 @@
-// Many messages in one request: a JSON array of what `POST /messages` takes one by one.
+// Batches of messages: a JSON array of the objects that `POST /messages` accepts.
 
 public import HTTP
 import JSON
@@ -11,7 +11,7 @@ extension NativeAPI {
         body.first { ![9, 10, 13, 32].contains($0) } == UInt8(ascii: "[")
     }
 
-    /// `POST /messages` with a list. Nothing is sent unless all of it can be understood.
+    /// Plans `POST /messages` with a list. Nothing is sent unless every message is valid.
     func planMessages(_ asked: Asked) throws(Problem) -> Plan {
         try refuseRouting(asked, unless: "a single logged message")
         guard asked.parameters[.wait] == nil else {
@@ -24,33 +24,34 @@ extension NativeAPI {
             while try reader.nextElement() { messages.append(try listed(&reader, messages.count, asked)) }
             try reader.finish()
         } catch { throw Problem(reading: error) }
-        guard !messages.isEmpty else { throw Problem(.badRequest, "there is no message in the list") }
+        guard !messages.isEmpty else { throw Problem(.badRequest, "the list of messages is empty") }
         var keys: Set<String> = []
         for (place, message) in messages.enumerated() {
             guard let key = message.once?.key, !keys.insert(key).inserted else { continue }
-            throw Problem.invalid("key", "is that of another message of the list, too")
+            throw Problem.invalid("key", "is also used by another message in the list")
                 .with("index", .number(UInt64(place)))
         }
         return .messages(messages, asked.traits)
     }
 
-    /// Reads one message of a list; a problem names its place.
+    /// Parses one message of a list. Errors include its index.
     private func listed(_ reader: inout JSONReader, _ place: Int, _ asked: Asked) throws -> MessagePlan {
         do {
             let most = settings.limits.messageCount
-            guard place < most else { throw Problem(.badRequest, "a list has up to \(most) messages") }
+            guard place < most else { throw Problem(.badRequest, "a list may have at most \(most) messages") }
             var fields = MessageFields()
             try fields.read(&reader)
             let message = try message(fields, asked)
             guard [.reliable, .unreliable].contains(message.delivery) else {
                 throw Problem(
-                    .badRequest, "\(message.delivery.rawValue) messages are sent one by one, not in a list")
+                    .badRequest,
+                    "\(message.delivery.rawValue) messages must be sent individually, not in a list")
             }
             return message
         } catch { throw Problem(reading: error).with("index", .number(UInt64(place))) }
     }
 
-    /// The answer to a list: how far each message came. If none did, the problem of the first.
+    /// Renders each message's delivery status, or the first message's error if all were rejected.
     public func render(
         messages records: [MessageRecord], traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -73,14 +74,14 @@ extension NativeAPI {
         }
     }
 
-    /// The answer to a list with a message under whose key another one was sent: nothing was sent.
+    /// Renders the error for a list in which a message reuses an idempotency key. Nothing was sent.
     public func reusedKey(
         at place: Int, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
         problem(Self.keyReused.with("index", .number(UInt64(place))), traits: traits, context: context)
     }
 
-    /// The answer to a list with a message for somebody who is not known: nothing was sent.
+    /// Renders the error for a list in which a message has an unknown recipient. Nothing was sent.
     public func unknownRecipient(
         _ name: String, at place: Int, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {

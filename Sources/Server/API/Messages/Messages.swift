@@ -1,58 +1,58 @@
-// Messages from participant to participant: what is promised, what is to be sent, and what became of it.
+// Messages between participants: delivery guarantees, send requests and delivery status.
 
 public import Clocks
 public import Primitives
 public import Store
 
-/// What is promised of a message (the ladder of Cachin, Guerraoui and Rodrigues, chapter 2).
+/// A message's delivery guarantee (the link abstractions of Cachin, Guerraoui and Rodrigues, chapter 2).
 public enum MessageDelivery: String, Sendable, CaseIterable {
-    /// Sent once: it may be lost, and come late.
+    /// Sent once. It may be lost or delayed.
     case unreliable
-    /// Sent again and again until its time is over or the recipient takes it: it may come more than once.
+    /// Resent until its TTL expires or the recipient consumes it. It may arrive more than once.
     case stubborn
-    /// Sent until it is acknowledged: it comes once while both processes live.
+    /// Resent until it is acknowledged. It arrives exactly once if both processes stay up.
     case reliable
-    /// Kept by a majority of nodes in their log until it is taken or its time is over: it survives the crash
-    /// of sender, recipient and any minority (section 2.4.5 there).
+    /// Stored in the Raft log until it is consumed or its TTL expires. It survives a crash of the sender, the
+    /// recipient and any minority (section 2.4.5 of that book).
     case logged
 }
 
-/// In what order messages come.
+/// A message's ordering guarantee.
 public enum MessageOrdering: String, Sendable, CaseIterable {
-    /// In any.
+    /// No ordering.
     case none
-    /// After all that this node sent to the same recipient before, with the same promise.
+    /// After all earlier messages from this node to the same recipient with the same delivery guarantee.
     case fifo
-    /// After all that its sender had sent or taken out before. For logged messages.
+    /// After all messages that its sender had sent or consumed. Only for logged messages.
     case causal
-    /// In one order for all recipients, that of the log, which is a causal one. For logged messages.
+    /// In log order for all recipients, which is also causal. Only for logged messages.
     case total
 }
 
-/// What a node knows of a message that it sent.
+/// The delivery status of a message that this node sent.
 public struct MessageRecord: Sendable, Equatable {
-    /// How far it came.
+    /// The delivery state for one recipient.
     public enum State: String, Sendable, CaseIterable {
-        /// It is on its way.
+        /// The message is in flight.
         case sent
-        /// It came to the recipient's inbox.
+        /// The message reached the recipient's inbox.
         case delivered
-        /// It was taken out there.
+        /// The recipient consumed the message.
         case acked
-        /// Its time was over; whether it came is not known. A logged one was not taken.
+        /// The TTL expired. The message may have arrived; a logged one was not consumed.
         case expired
-        /// The recipient's process ended before it had answered, or its inbox did before the message was
-        /// taken out; whether it was read is not known.
+        /// The recipient's process ended before it replied, or its inbox was removed before the message was
+        /// consumed. The message may have been read.
         case lost
-        /// Too much waits for this recipient: it was not sent, or not taken into the inbox.
+        /// The recipient's backlog is full, so the message was not sent or not added to the inbox.
         case refused
-        /// No node and no participant is called so.
+        /// No node or participant has the recipient's name.
         case unknown
 
-        /// Whether nothing comes after it, but that an acknowledgement may come late.
+        /// Whether the state is terminal, apart from a late acknowledgement.
         public var isFinal: Bool { self != .sent && self != .delivered }
 
-        /// Whether it may come after another one.
+        /// Whether this state may follow `state`.
         public func follows(_ state: State) -> Bool {
             switch (state, self) {
             case (.sent, .delivered), (.sent, .acked), (.sent, .expired), (.sent, .lost),
@@ -64,24 +64,24 @@ public struct MessageRecord: Sendable, Equatable {
         }
     }
 
-    /// A recipient.
+    /// The delivery status for one recipient.
     public struct Recipient: Sendable, Equatable {
-        /// What it is called, as the client did.
+        /// The recipient's name, as the client wrote it.
         public var name: String
-        /// The node, or the participant's home; nil if there is none of that name.
+        /// The recipient node, or the participant's home node; nil if the name is unknown.
         public var node: NodeID?
-        /// How far the message came.
+        /// The current delivery state.
         public var state: State
-        /// How often it was sent over a link, or the part of it that was sent most often; else 0.
+        /// The number of transmissions over a link (the maximum over the message's fragments), or 0.
         public var attempts = 0
-        /// How it came so far, with the sender's time of learning it.
+        /// The state changes so far, with the time at which the sender learned of each.
         public var path: [Step] = []
 
-        /// A step on its way.
+        /// A change of the delivery state.
         public struct Step: Sendable, Equatable {
-            /// What it was after the step.
+            /// The new state.
             public var state: State
-            /// By the wall clock of the node that it was sent from.
+            /// The time of the change, by the sending node's wall clock.
             public var time: WallTime
             package init(state: State, time: WallTime) {
                 self.state = state
@@ -89,16 +89,16 @@ public struct MessageRecord: Sendable, Equatable {
             }
         }
 
-        /// It goes on.
+        /// Records a change to `state`.
         public mutating func step(to state: State, at time: WallTime) {
             self.state = state
             path.append(Step(state: state, time: time))
         }
 
-        /// The inbox's name: that of a node may be said as `node:n1`.
+        /// The canonical inbox name. A node's inbox may also be written as `node:n1`.
         public var inbox: String { name.hasPrefix("node:") ? String(name.dropFirst(5)) : name }
 
-        /// Makes a recipient.
+        /// Creates a recipient.
         public init(name: String, node: NodeID?, state: State) {
             self.name = name
             self.node = node
@@ -107,29 +107,29 @@ public struct MessageRecord: Sendable, Equatable {
     }
 
     package var id: RequestID
-    /// What was promised.
+    /// The delivery guarantee.
     public var delivery: MessageDelivery
-    /// In what order it comes.
+    /// The ordering guarantee.
     public var ordering: MessageOrdering
-    /// A name that keeps streams of messages apart.
+    /// The channel, a name that separates message streams.
     public var channel: String
-    /// Who said it.
+    /// The sender's name.
     public var from: String
-    /// When it was sent, and until when that is tried.
+    /// The send time, and the time at which delivery attempts stop.
     public var sent: WallTime, until: WallTime
-    /// The logical clocks of its sending.
+    /// The logical timestamps of the send event.
     public var stamp = Stamp()
-    /// By what it is recognised if it is sent again.
+    /// The idempotency key, if any.
     public var once: OnceKey?
     /// The user that sent it; nil without authentication.
     public var user: String?
-    /// To whom.
+    /// The status for each recipient.
     public var recipients: [Recipient] = []
 
-    /// Whether nothing more is to be learned of it.
+    /// Whether every recipient's state is terminal.
     public var isFinal: Bool { recipients.allSatisfy(\.state.isFinal) }
 
-    /// Makes a record without recipients.
+    /// Creates a record without recipients.
     public init(
         id: RequestID, delivery: MessageDelivery, ordering: MessageOrdering, channel: String, from: String,
         sent: WallTime, until: WallTime
@@ -144,42 +144,42 @@ public struct MessageRecord: Sendable, Equatable {
     }
 }
 
-/// A message to other nodes.
+/// A request to send a message.
 public struct MessagePlan: Sendable, Equatable {
-    /// Who gets it.
+    /// The recipients of a message.
     public enum Recipients: Sendable, Equatable {
         /// Every node but the sender.
         case all
-        /// These.
+        /// The named nodes and participants.
         case named([String])
     }
 
-    /// Who gets it.
+    /// The recipients.
     public let to: Recipients
-    /// A name that keeps streams of messages apart.
+    /// The channel, a name that separates message streams.
     public let channel: String
-    /// What is said.
+    /// The payload.
     public let body: [UInt8]
-    /// Who says it: the node's name unless the client gave another.
+    /// The sender's name, which defaults to the node's name.
     public let from: String
-    /// What is promised.
+    /// The delivery guarantee.
     public let delivery: MessageDelivery
-    /// In what order it comes.
+    /// The ordering guarantee.
     public let ordering: MessageOrdering
-    /// For how long it is sent, until it is known to have come.
+    /// How long delivery is attempted.
     public let ttl: Instant.Span
-    /// By what the message is recognised if it is sent again.
+    /// The idempotency key, if any.
     public let once: OnceKey?
-    /// For how long the sender waits until it is known what became of it; nil: not at all.
+    /// How long the client waits for the delivery result; nil if it does not wait.
     public let wait: Instant.Span?
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
-    /// The clocks of its sending, once it is sent.
+    /// The logical timestamps of the send event, set when the message is sent.
     public internal(set) var stamp = Stamp()
-    /// Whether it had been sent before under the same key, and nothing was done now.
+    /// Whether this is a retry of a message with the same idempotency key, so that nothing was sent.
     public var isRepeat = false
 
-    /// The recipients who are named.
+    /// The explicitly named recipients.
     public var names: [String] {
         guard case .named(let names) = to else { return [] }
         return names
@@ -187,13 +187,14 @@ public struct MessagePlan: Sendable, Equatable {
 }
 
 extension WritePlan {
-    /// The logged message that it sends, nil if it does something else.
+    /// The logged message that this write sends, if any.
     public var message: MessagePlan? {
         guard case .message(let message, _) = form else { return nil }
         return message
     }
 
-    /// Notes when the logged message is sent, and what this node has to say of it to its recipients' homes.
+    /// Sets a logged message's send timestamps, and the context that this node passes to the recipients' home
+    /// nodes.
     public mutating func note(_ stamp: Stamp, context: [UInt8]) {
         guard case .message(var message, let names) = form,
             case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage

@@ -1,4 +1,4 @@
-// Plans for messages to all nodes at once.
+// Broadcast requests and their responses.
 
 public import Clocks
 public import HTTP
@@ -6,53 +6,53 @@ import JSON
 public import Primitives
 import Store
 
-/// What holds of a message to all nodes (Cachin, Guerraoui and Rodrigues, chapters 3 and 6). The raw values
-/// are those of requests.
+/// A broadcast's guarantee (Cachin, Guerraoui and Rodrigues, chapters 3 and 6). The raw values are the ones
+/// used in requests.
 public enum BroadcastAbstraction: String, Sendable, CaseIterable {
     /// Delivered everywhere if the sender stays up.
     case bestEffort = "best_effort"
     /// Delivered by all correct nodes or by none of them, even if the sender crashes.
     case reliable
-    /// Delivered by all correct nodes if any node, also one that crashed since, has delivered it.
+    /// Delivered by all correct nodes if any node has delivered it, even one that has since crashed.
     case uniform
-    /// Reliable, and never before what its sender had delivered earlier.
+    /// Reliable, and delivered only after all messages that its sender had delivered.
     case causal
-    /// Delivered by all nodes in the same order, that of the log.
+    /// Delivered by all nodes in log order.
     case atomic
 }
 
-/// A message to all nodes whose order they need not agree on.
+/// A broadcast that needs no total order and so bypasses the log.
 public struct BroadcastPlan: Sendable {
-    /// What holds of it; not ``BroadcastAbstraction/atomic``.
+    /// The guarantee, which is never ``BroadcastAbstraction/atomic``.
     public let abstraction: BroadcastAbstraction
-    /// Who says it: the node's name unless the client gave another.
+    /// The sender's name, which defaults to the node's name.
     public let sender: String
-    /// A name that keeps streams of messages apart.
+    /// The channel, a name that separates message streams.
     public let channel: String
-    /// What is said.
+    /// The payload.
     public let body: [UInt8]
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
 }
 
-/// What became of it so far.
+/// The result of starting a broadcast.
 public struct BroadcastOutcome: Sendable {
-    /// Why it was not sent to anybody.
+    /// The reasons why a broadcast is not sent.
     public enum Refusal: Sendable, Equatable {
-        /// A message has so many bytes at most, with its header, sender and channel.
+        /// The message exceeds this size in bytes, including its header, sender and channel.
         case tooLong(most: Int)
-        /// Too many messages are not known to be everywhere yet.
+        /// Too many earlier broadcasts are not yet known to have reached all nodes.
         case full
     }
 
-    /// Its identifier.
+    /// The message's ID.
     public var id: RequestID
-    /// The clocks of the node that sent it.
+    /// The sending node's logical timestamps.
     public var stamp: Stamp
-    /// Why it was not sent.
+    /// The reason why the message was not sent, if it was not.
     public var refusal: Refusal?
 
-    /// Makes the outcome of a message that was sent.
+    /// Creates the outcome of a message that was sent.
     public init(id: RequestID, stamp: Stamp) {
         self.id = id
         self.stamp = stamp
@@ -60,19 +60,19 @@ public struct BroadcastOutcome: Sendable {
 }
 
 extension NativeAPI {
-    /// The answer to a message to all nodes over links.
+    /// Renders the response to a non-atomic broadcast.
     public func render(
         broadcast plan: BroadcastPlan, outcome: BroadcastOutcome, context: AnswerContext
     ) -> HTTP.Response {
         switch outcome.refusal {
         case .tooLong(let most):
             let detail =
-                "a message over links has up to \(most) bytes with its header, from and channel; "
-                + "abstraction=atomic takes up to \(settings.limits.messageBytes)"
+                "a non-atomic broadcast must be at most \(most) bytes including its header, from and "
+                + "channel; abstraction=atomic allows \(settings.limits.messageBytes)"
             return problem(.contentTooLarge, detail: detail, traits: plan.traits, context: context)
         case .full:
             return problem(
-                .queueFull, detail: "too many messages are not known to have reached all nodes yet",
+                .queueFull, detail: "too many earlier broadcasts are not yet known to have reached all nodes",
                 traits: plan.traits, context: context)
         case nil: break
         }
@@ -103,7 +103,7 @@ extension NativeAPI {
         let body = asked.request.body
         try check(body, channel: channel, from: sender)
         guard abstraction == .atomic else {
-            // What goes through the log alone could promise these.
+            // Routing parameters only apply to requests that go through the log.
             try refuseRouting(asked, unless: "abstraction=atomic")
             return .broadcast(
                 BroadcastPlan(

@@ -1,4 +1,4 @@
-// Plans for events: news that spread from node to node without a leader and without a quorum.
+// Requests for events, which spread by gossip and need no leader or quorum.
 
 public import Clocks
 public import Gossip
@@ -7,58 +7,58 @@ import JSON
 public import Primitives
 public import WatchProtocol
 
-/// What is to be done with events.
+/// An event request.
 public struct EventPlan: Sendable {
-    /// What is asked for.
+    /// The operations on events.
     public enum Question: Sendable {
-        /// Publish one.
+        /// Publish an event.
         case publish(topic: String, body: [UInt8], ttl: Instant.Span)
-        /// List those that are kept here, so many at most.
+        /// List the events that this node retains, up to `limit`.
         case list(EventQuery, limit: Int)
-        /// Tell of each that is kept, and of each that comes.
+        /// Stream the retained events, and then new ones.
         case follow(EventQuery, WatchFormat, most: Int?, wait: Instant.Span?)
-        /// Who has this one.
+        /// Report which nodes have received this event.
         case show(EventID)
     }
 
-    /// What is asked for.
+    /// The requested operation.
     public let question: Question
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
 }
 
-/// Which events are asked for.
+/// A filter for events.
 public struct EventQuery: Sendable, Equatable {
-    /// Only of this topic; nil: of all.
+    /// The topic to include; nil includes all.
     public var topic: String?
-    /// Only those that came to this node after that one; nil: all that are kept.
+    /// Selects events that reached this node after this one; nil selects all retained events.
     public var after: EventID?
 
-    /// Makes the query.
+    /// Creates a query.
     public init(topic: String?, after: EventID?) {
         self.topic = topic
         self.after = after
     }
 }
 
-/// What became of the wish to publish an event.
+/// The result of publishing an event.
 public enum EventOutcome: Sendable {
-    /// It spreads, with these times.
+    /// The event was published with this ID and these timestamps.
     case published(EventID, Stamp)
-    /// It does not.
+    /// The event was rejected.
     case refused(EventRefusal)
 }
 
-/// An event as a node has it.
+/// An event, prepared for rendering.
 public struct EventView: Sendable {
-    /// The event; its body is what the user published.
+    /// The event, with the user's payload as its body.
     public var event: Event
-    /// The times of its publication.
+    /// The logical timestamps of its publication.
     public var stamp: Stamp
-    /// What its origin is called.
+    /// The name of the node that published it.
     public var origin: String
 
-    /// Makes a view of these parts.
+    /// Creates a view.
     public init(event: Event, stamp: Stamp, origin: String) {
         self.event = event
         self.stamp = stamp
@@ -74,21 +74,21 @@ extension NativeAPI {
         case .publishEvent:
             let topic = try asked.name("topic")
             guard topic.utf8.count <= EventOptions.longestTopic else {
-                throw Problem(.badRequest, "a topic has up to \(EventOptions.longestTopic) bytes")
+                throw Problem(.badRequest, "a topic must be at most \(EventOptions.longestTopic) bytes")
             }
             if let scope = try parameters.text(.scope), scope != "all" {
-                throw Problem(.notImplemented, "events go to all nodes: scope=all")
+                throw Problem(.notImplemented, "only scope=all is supported")
                     .with("parameter", .text(Parameter.scope.rawValue))
             }
             let body = asked.request.body
             guard body.count <= EventOptions.longestNews else {
                 throw Problem(
                     .contentTooLarge,
-                    "an event has up to \(EventOptions.longestNews) bytes, this one has \(body.count)")
+                    "an event must be at most \(EventOptions.longestNews) bytes; this one has \(body.count)")
             }
             let ttl = try parameters.span(.ttl, most: .seconds(1 << 32)) ?? .seconds(3_600)
             guard ttl.milliseconds > 0, ttl <= EventOptions.longestTTL else {
-                throw Problem(.badDuration, "ttl: an event lives from 1ms to 24h")
+                throw Problem(.badDuration, "an event's ttl must be from 1ms to 24h")
                     .with("parameter", .text(Parameter.ttl.rawValue))
             }
             question = .publish(topic: topic, body: body, ttl: ttl)
@@ -106,7 +106,7 @@ extension NativeAPI {
                 question = .list(query, limit: min(end.most ?? 1_000, 1_000))
             }
         default:
-            let text = try asked.name("id of an event")
+            let text = try asked.name("event id")
             guard let id = EventID(text) else { throw Self.noEvent(text) }
             question = .show(id)
         }
@@ -116,7 +116,8 @@ extension NativeAPI {
     private func eventID(_ text: String?, _ name: String) throws(Problem) -> EventID? {
         guard let text else { return nil }
         guard let id = EventID(text) else {
-            throw Problem(.badRequest, "\(name) is an event's id, as in 1-18f2a-7: '\(readable(text.utf8))'")
+            throw Problem(
+                .badRequest, "\(name) must be an event id such as 1-18f2a-7, not '\(readable(text.utf8))'")
         }
         return id
     }
@@ -124,12 +125,16 @@ extension NativeAPI {
     private static func noEvent(_ text: String) -> Problem {
         Problem(
             .eventNotFound,
-            "event '\(readable(text.utf8))' is not here: it has not come yet, or was forgotten, or never was")
+            """
+            this node has no event '\(readable(text.utf8))': it has not arrived yet, has expired, or never \
+            existed
+            """
+        )
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// The answer to who has published.
+    /// Renders the result of publishing an event.
     public func render(
         event plan: EventPlan, outcome: EventOutcome, context: AnswerContext
     ) -> HTTP.Response {
@@ -150,14 +155,14 @@ extension NativeAPI {
         case .refused(.tooMany):
             return problem(
                 .queueFull,
-                detail: "this node has published as many events as it may: wait until some expire",
+                detail: "this node has reached its limit of published events; wait until some expire",
                 traits: plan.traits, context: context)
         case .refused(let refusal):
             return problem(.badRequest, detail: "\(refusal)", traits: plan.traits, context: context)
         }
     }
 
-    /// The events that a node keeps.
+    /// Renders the events that this node retains.
     public func render(
         events: [EventView], of plan: EventPlan, isWhole: Bool, context: AnswerContext
     ) -> HTTP.Response {
@@ -177,7 +182,7 @@ extension NativeAPI {
         }
     }
 
-    /// Who has an event, as this node knows.
+    /// Renders an event and the nodes that are known to have received it.
     public func render(
         event id: EventID, _ view: EventView?, coverage: EventCoverage?, of plan: EventPlan,
         names: (NodeID) -> String, isOrigin: Bool, context: AnswerContext
@@ -188,7 +193,7 @@ extension NativeAPI {
         return json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
             write(view, to: &json)
-            // Only the origin is told by the others.
+            // Only the origin gets receipts from the other nodes.
             json.field("coverage", isOrigin ? "receipts" : "own")
             json.name("reached")
             json.beginArray()
@@ -221,14 +226,14 @@ extension NativeAPI {
 
     // MARK: Streams
 
-    /// The beginning of a stream of events.
+    /// Returns the response head of an event stream.
     public func eventStream(_ format: WatchFormat, of plan: EventPlan, context: AnswerContext)
         -> HTTP.Response
     {
         streamHead(format, revision: context.revision, traits: plan.traits, context: context)
     }
 
-    /// An event as a piece of a stream.
+    /// Renders an event as a stream item.
     public func line(of view: EventView, _ format: WatchFormat) -> [UInt8] {
         let line = watchLine("event", format) { json in
             write(view, to: &json)
@@ -237,29 +242,29 @@ extension NativeAPI {
         return format == .events ? Array("id: \(view.event.id)\n".utf8) + line : line
     }
 
-    /// Tells a stream that something went before it could be told of it, or that what it asks to be told
-    /// after is not known here: it may have missed some.
+    /// Renders the stream item that warns of missed items: some were dropped before they were sent, or the
+    /// resume position is unknown here.
     public func missed(_ format: WatchFormat) -> [UInt8] {
         watchLine("missed", format) { $0.field("missed", true) }
     }
 
-    /// A sign of life on a stream.
+    /// Renders a stream heartbeat.
     public func signOfLife(_ format: WatchFormat) -> [UInt8] {
         format == .events ? Array(": hb\n\n".utf8) : watchLine("hb", format) { $0.field("hb", true) }
     }
 }
 
 extension EventOptions {
-    /// Bytes of what a user publishes: the rest of ``longestBody`` is for the times of its publication.
+    /// The maximum size of a user's payload in bytes. The rest of the event body holds the timestamps.
     public static let longestNews = longestBody - EventStamp.byteCount
 }
 
-/// The times of an event's publication, which stand before what its user published.
+/// Encodes the timestamps that precede the user's payload in an event body.
 public enum EventStamp {
-    /// Lamport's time, the hybrid time's milliseconds and its counter.
+    /// The encoded size: the Lamport time, and the hybrid time's milliseconds and counter.
     public static let byteCount = 18
 
-    /// Puts the times before what the user publishes.
+    /// Returns the timestamps followed by the payload.
     public static func seal(_ stamp: Stamp, before news: [UInt8]) -> [UInt8] {
         var writer = ByteWriter(capacity: news.count + byteCount)
         writer.fixed(stamp.lamport ?? 0)
@@ -268,7 +273,8 @@ public enum EventStamp {
         return writer.take()
     }
 
-    /// Takes an event apart; nil if it has no times, or none of the years 1970 to 9999.
+    /// Splits an event into payload and timestamps. Returns nil if the timestamps are missing or outside the
+    /// years 1970 to 9999.
     public static func open(_ event: Event) -> (event: Event, stamp: Stamp)? {
         var reader = ByteReader(event.body)
         do throws(ByteReaderError) {

@@ -1,17 +1,17 @@
-// Plans for messages from node to node, and their answers.
+// Parsing of requests that send messages.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-/// What a request that sends a message may wait for.
+/// The values of `wait` when sending a message.
 private enum MessageWait: String, CaseIterable { case ack }
 
 extension NativeAPI {
     /// `POST /messages/{name}`.
     func planMessageTo(_ asked: Asked) throws(Problem) -> Plan {
-        let name = try asked.name("recipient's name")
+        let name = try asked.name("recipient name")
         var fields = MessageFields()
         fields.to = name == "*" ? .all : .named([name])
         fields.body = asked.request.body
@@ -27,7 +27,7 @@ extension NativeAPI {
         return try plan(try message(fields, asked), asked)
     }
 
-    /// What is logged goes through the log, the rest over links.
+    /// Plans a logged message as a write, and any other as a send over the peer links.
     private func plan(_ message: MessagePlan, _ asked: Asked) throws(Problem) -> Plan {
         guard message.delivery == .logged else {
             try refuseRouting(asked, unless: "delivery=logged", takesKey: true)
@@ -53,28 +53,28 @@ extension NativeAPI {
                 once: message.once))
     }
 
-    /// Refuses what only requests take that go through the log.
+    /// Rejects parameters and headers that only apply to requests that go through the log.
     func refuseRouting(
         _ asked: Asked, unless choice: String, takesKey: Bool = false
     ) throws(Problem) {
         for parameter in [Parameter.redirect, .forward, .explain] where asked.parameters[parameter] != nil {
-            throw Problem(.badRequest, "\(parameter.rawValue) is for \(choice)")
+            throw Problem(.badRequest, "\(parameter.rawValue) is only for \(choice)")
                 .with("parameter", .text(parameter.rawValue))
         }
         guard takesKey || asked.request.field("idempotency-key") == nil else {
-            throw Problem(.badRequest, "only \(choice) takes an Idempotency-Key")
+            throw Problem(.badRequest, "only \(choice) supports Idempotency-Key")
                 .with("header", .text("Idempotency-Key"))
         }
     }
 
-    /// What stands in the query counts for what the body does not say.
+    /// Builds a message from its body fields, with the query parameters as defaults.
     func message(_ said: MessageFields, _ asked: Asked) throws(Problem) -> MessagePlan {
         var fields = said
         guard let to = fields.to else {
             throw Problem.invalid("to", "is missing: a name, a list of names, or \"*\"")
         }
         guard let body = fields.body else {
-            throw Problem.invalid("body", "is missing: text, or body_b64 with base 64")
+            throw Problem.invalid("body", "is missing: a string, or body_b64 with Base64")
         }
         let parameters = asked.parameters
         let timeout = try timeout(parameters)
@@ -86,7 +86,7 @@ extension NativeAPI {
         if fields.key == nil { fields.key = try parameters.text(.key) }
         try check(body, channel: fields.channel, from: fields.from)
         let ordering = fields.ordering ?? .none
-        // Who asks for an order that only the log keeps asks for the log.
+        // Only the log provides causal and total order, so they imply logged delivery.
         let isOrderOfLog = ordering == .causal || ordering == .total
         let delivery = fields.delivery ?? (isOrderOfLog ? .logged : .reliable)
         guard ordering == .none || delivery == .logged || (ordering, delivery) == (.fifo, .reliable) else {
@@ -105,8 +105,8 @@ extension NativeAPI {
             throw Problem(
                 .badDuration,
                 delivery == .logged
-                    ? "ttl: a logged message is kept for 1ms to 720h"
-                    : "ttl: a message is sent for 1ms to 24h"
+                    ? "a logged message's ttl must be from 1ms to 720h"
+                    : "a message's ttl must be from 1ms to 24h"
             )
             .with("parameter", .text(Parameter.ttl.rawValue))
         }
@@ -133,13 +133,13 @@ extension NativeAPI {
         if let choice = Choice(rawValue: text) { return choice }
         let name = parameter.rawValue
         let names = Choice.allCases.map(\.rawValue).joined(separator: ", ")
-        throw Problem(.badRequest, "\(name) is one of \(names), not '\(readable(text.utf8))'")
+        throw Problem(.badRequest, "\(name) must be one of \(names), not '\(readable(text.utf8))'")
             .with("parameter", .text(name))
     }
 
     /// `GET /messages/{name}`.
     func messageName(_ asked: Asked) throws(Problem) -> RequestID {
-        let text = try asked.name("id of a message")
+        let text = try asked.name("message id")
         guard let id = RequestID(text) else { throw Self.noMessage(text) }
         return id
     }
@@ -147,32 +147,32 @@ extension NativeAPI {
     static func noMessage(_ text: String) -> Problem {
         Problem(
             .messageNotFound,
-            "this node has sent no message '\(readable(text.utf8))', or has forgotten it: ask the node that "
-                + "was given it")
+            "this node has no record of message '\(readable(text.utf8))'; query the node that accepted "
+                + "it")
     }
 
-    /// Refuses messages that are too long, or come under names that are.
+    /// Rejects a message whose body, channel or sender name is too long.
     func check(_ body: [UInt8], channel: String?, from: String?) throws(Problem) {
         guard body.count <= settings.limits.messageBytes else {
             throw Problem(
                 .contentTooLarge,
-                "a message has up to \(settings.limits.messageBytes) bytes, this one has \(body.count)")
+                "a message must be at most \(settings.limits.messageBytes) bytes; this one has \(body.count)")
         }
         for (field, text) in [("channel", channel), ("from", from)] where text?.utf8.count ?? 0 > 256 {
-            throw Problem(.badRequest, "\(field) has up to 256 bytes")
+            throw Problem(.badRequest, "\(field) must be at most 256 bytes")
         }
     }
 
     func channel(_ parameters: Parameters) throws(Problem) -> String? {
         guard let channel = try parameters.text(.channel) else { return nil }
         guard !channel.isEmpty, channel.utf8.count <= 256 else {
-            throw Problem(.badRequest, "channel has 1 to 256 bytes")
+            throw Problem(.badRequest, "channel must be 1 to 256 bytes")
         }
         return channel
     }
 }
 
-/// The members of a message's JSON form.
+/// The JSON fields of a message.
 struct MessageFields {
     var to: MessagePlan.Recipients?
     var channel: String?
@@ -187,15 +187,15 @@ struct MessageFields {
         "to", "channel", "from", "body", "body_b64", "delivery", "ordering", "ttl_ms", "key",
     ]
 
-    /// The idempotency key, which the header may say, too, with a hash of all that the client said of the
-    /// message: not of what is added to that, which is another node's name at another node.
+    /// Returns the idempotency key from the body or the header, with a fingerprint of the fields that the
+    /// client specified. Defaults are left out, because the default sender differs from node to node.
     func once(header: String?) throws(Problem) -> OnceKey? {
         guard let key = key ?? header else { return nil }
         guard OnceKey.isValid(key.utf8) else {
-            throw Problem.invalid("key", "has 1 to \(OnceKey.mostBytes) visible characters")
+            throw Problem.invalid("key", "must be 1 to \(OnceKey.mostBytes) visible characters")
         }
         guard header == nil || header == key else {
-            throw Problem.invalid("key", "is another one than the Idempotency-Key of the request")
+            throw Problem.invalid("key", "differs from the request's Idempotency-Key")
         }
         var said = [delivery?.rawValue, ordering?.rawValue, channel, from, ttl.map { "\($0.milliseconds)" }]
         if case .named(let names) = to { said += names }
@@ -212,7 +212,7 @@ struct MessageFields {
         } catch { throw Problem(reading: error) }
     }
 
-    /// Reads one object, and leaves what follows it. Throws JSON errors and problems.
+    /// Parses one object and leaves the reader after it. Throws JSON errors and problems.
     mutating func read(_ reader: inout JSONReader) throws {
         try reader.beginObject()
         while let name = try reader.nextName() {
@@ -232,7 +232,7 @@ struct MessageFields {
     }
 
     private mutating func take(_ bytes: [UInt8]) throws(Problem) {
-        guard body == nil else { throw Problem(.badJSON, "body and body_b64 exclude each other") }
+        guard body == nil else { throw Problem(.badJSON, "body and body_b64 are mutually exclusive") }
         body = bytes
     }
 
@@ -247,7 +247,7 @@ struct MessageFields {
             let name = try reader.string()
             if !names.contains(name) { names.append(name) }
             guard names.count <= 128 else {
-                throw Problem(.badRequest, "a message goes to up to 128 recipients")
+                throw Problem(.badRequest, "a message may have at most 128 recipients")
             }
         }
         guard !names.isEmpty else {

@@ -1,4 +1,4 @@
-// Plans for participants, client processes with a name, and their answers.
+// Requests and responses for participants, which are named client processes.
 
 public import Clocks
 import HTTP
@@ -6,23 +6,23 @@ import JSON
 public import Primitives
 import Store
 
-/// A question about who takes part.
+/// A query for one participant or a page of participants.
 public struct ParticipantQuery: Sendable {
     static let fingerprint = fnv1a("participants".utf8)
 
-    /// Which; nil: all.
+    /// The participant's name; nil lists all.
     let name: String?
     let limit: Int
-    /// Only those after this name.
+    /// Lists only names after this one.
     let after: String?
     let link: PageLink
 }
 
-/// What a participant shows of itself.
+/// The state that a participant has published.
 public struct ParticipantState: Sendable, Equatable {
     /// The state, as JSON.
     public var json: [UInt8]
-    /// When it was shown, by the machine's clock and by the logical ones.
+    /// The time of publication, by the wall clock and the logical clocks.
     public var time: WallTime, stamp: Stamp
 
     package init(json: [UInt8], time: WallTime, stamp: Stamp) {
@@ -32,34 +32,36 @@ public struct ParticipantState: Sendable, Equatable {
     }
 }
 
-/// Why it can't be told what a participant showed at a time.
+/// The reasons why a participant's state at a given time is unavailable.
 public enum PastGap: Error, Sendable, Equatable {
-    /// The time is too far ahead.
+    /// The time is too far in the future.
     case ahead(ClockError)
-    /// Only what it has shown since then is known here.
+    /// This node only has the states published since this time.
     case forgotten(since: HybridTime)
 }
 
-/// Which node keeps what came for a participant, and what it shows.
+/// The node that hosts a participant's inbox and state.
 public enum Whereabouts: Sendable, Equatable {
-    /// This one.
+    /// This node.
     case here
     /// The node with this name and URL.
     case away(node: String, url: String)
-    /// None: neither a participant nor a node is called so.
+    /// No participant or node has this name.
     case unknown
 }
 
 extension NativeAPI {
-    /// No state is longer than this, in bytes.
+    /// The maximum size of a state, in bytes.
     static let stateBytes = 64 << 10
 
-    /// `PUT /participants/{participant}`: the node that is asked is the home of one that is new or moves.
+    /// Plans `PUT /participants/{participant}`. The receiving node becomes the home of a new or moving
+    /// participant.
     func planRegisterParticipant(_ asked: Asked) throws(Problem) -> Plan {
         let name = try participantName(asked)
         guard !name.hasPrefix("node:"), name != "*", !settings.memberNames.contains(name) else {
             throw Problem(
-                .badRequest, "'\(readable(name.utf8))' stands for nodes: a participant has another name")
+                .badRequest, "'\(readable(name.utf8))' is reserved for nodes; choose another participant name"
+            )
         }
         let action = RegisterParticipant(
             name: name, home: settings.nodeName, moves: try asked.parameters.flag(.move),
@@ -103,14 +105,14 @@ extension NativeAPI {
         return .showState(name, body)
     }
 
-    /// `at=`: a time of the hybrid clock; one of the calendar stands for the last in its millisecond.
+    /// Parses `at` as a hybrid time. A plain timestamp means the last hybrid time in its millisecond.
     private func hybridTime(_ parameters: Parameters) throws(Problem) -> HybridTime? {
         guard let text = parameters[.at] else { return nil }
         if let time = HybridTime(text) ?? parseInstant(text).map({ HybridTime($0, .max) }) { return time }
         throw Problem(
             .badRequest,
-            "at is a time as hlc shows it, 2026-11-22T10:52:33.120Z/0003, or without the counter, not "
-                + "'\(readable(text))'"
+            "at must be a hybrid time such as 2026-11-22T10:52:33.120Z/0003, with or without the "
+                + "counter, not '\(readable(text))'"
         ).with("parameter", .text(Parameter.at.rawValue))
     }
 
@@ -120,19 +122,19 @@ extension NativeAPI {
         case .forgotten(let since):
             Problem(
                 .stateForgotten,
-                "what '\(readable(name.utf8))' showed before \(since.text) is not known at its home"
+                "the home node of '\(readable(name.utf8))' has no states from before \(since.text)"
             ).with("since", .text(since.text))
         }
     }
 
     static func longState(_ count: Int) -> Problem {
-        Problem(.contentTooLarge, "a state has up to \(stateBytes) bytes, this one has \(count)")
+        Problem(.contentTooLarge, "a state must be at most \(stateBytes) bytes; this one has \(count)")
     }
 
     func participantName(_ asked: Asked) throws(Problem) -> String {
-        let name = try asked.name("participant's name")
+        let name = try asked.name("participant name")
         guard Store.Limits.isName(name) else {
-            throw Problem(.badRequest, "a participant's name has 1 to \(Store.Limits.nameBytes) bytes")
+            throw Problem(.badRequest, "a participant name must be 1 to \(Store.Limits.nameBytes) bytes")
         }
         return name
     }
@@ -143,20 +145,20 @@ extension NativeAPI {
         try write(.operation(.act(action)), .participant, asked)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
-    /// Why nothing was changed about participants, as a problem.
+    /// Converts a rejected participant operation to a problem.
     static func problem(_ refusal: ParticipantRefusal) -> Problem {
         switch refusal {
         case .notFound(let name): noParticipant(name)
         case .tooMany(let count):
-            Problem(.quotaExceeded, "there are \(count) participants, as many as may be")
+            Problem(.quotaExceeded, "the cluster has reached the limit of \(count) participants")
         case .inboxFull(let name): fullInbox(name)
         }
     }
 
     static func noParticipant(_ name: String) -> Problem {
-        Problem(.participantNotFound, "no participant and no node is called '\(readable(name.utf8))'")
+        Problem(.participantNotFound, "there is no participant or node '\(readable(name.utf8))'")
             .with("participant", .text(readable(name.utf8)))
     }
 
@@ -176,7 +178,7 @@ extension NativeAPI {
                 json.field("participant", name)
             }
         case .sent, .taken:
-            // A message has a form of its own, and what is taken no plan.
+            // Sent messages are rendered elsewhere, and consumed ones have no write plan.
             return problem(
                 .internal, detail: "the outcome does not belong to the request", traits: plan.traits,
                 context: context)
@@ -216,7 +218,8 @@ extension NativeAPI {
         json.field("registered_at", participant.registeredAt.rfc3339)
     }
 
-    /// The answer to a question about a participant that another node keeps, or none; nil if this one does.
+    /// Returns a redirect if another node hosts the participant, an error if none does, and nil if this node
+    /// does.
     func render(
         whereabouts: Whereabouts, of plan: LocalPlan, context: AnswerContext
     ) -> HTTP.Response? {
@@ -252,7 +255,7 @@ extension NativeAPI {
 }
 
 extension LocalPlan.View {
-    /// Whose home is to answer, nil for questions that any node answers.
+    /// The participant whose home node must serve the request; nil if any node can.
     public var participant: String? {
         switch self {
         case .inbox(let query): query.participant

@@ -1,4 +1,4 @@
-// Steps of participants: messages are taken out, another state is shown and messages are sent, at once.
+// Participant steps, which atomically consume messages, publish a state and send messages.
 
 public import Clocks
 import HTTP
@@ -6,47 +6,47 @@ import JSON
 public import Primitives
 import Store
 
-/// A step of a distributed algorithm, as a participant takes it: all of it is done, or nothing.
+/// One atomic step of a participant in a distributed algorithm.
 public struct ParticipantStep: Sendable, Equatable {
-    /// Who takes it.
+    /// The participant that takes the step.
     public let participant: String
-    /// The messages that it takes out of its inbox.
+    /// The messages to remove from its inbox.
     public let takes: [RequestID]
-    /// What it shows from now on, as JSON; nil: what it did.
+    /// Its new state, as JSON; nil keeps the current one.
     public let state: [UInt8]?
-    /// What it sends: reliable messages, each to one recipient.
+    /// The messages to send. Each is reliable and has one recipient.
     public let messages: [MessagePlan]
 }
 
-/// What became of a step.
+/// The result of a step.
 public struct StepOutcome: Sendable, Equatable {
-    /// The names of the messages that were sent, in their order.
+    /// The IDs of the sent messages, in order.
     public var sent: [RequestID] = []
-    /// How many messages were taken out.
+    /// The number of consumed messages.
     public var takenCount = 0
-    /// The clocks at the step, which its state and its messages bear.
+    /// The step's logical timestamps, which its state and messages also carry.
     public var stamp = Stamp()
 
-    /// Nothing was done yet.
+    /// Creates an empty outcome.
     public init() {}
 }
 
-/// Why a step was not taken.
+/// The reasons why a step is rejected.
 public enum StepObstacle: Error, Sendable, Equatable {
-    /// No such message waits in the inbox.
+    /// The message is not in the inbox.
     case noMessage(RequestID)
-    /// The message stands in the log, which is not changed at once with what is in memory.
+    /// The message is stored in the log, which cannot be changed atomically with in-memory state.
     case logged(RequestID)
-    /// Neither a participant nor a node is called so.
+    /// No participant or node has this name.
     case noRecipient(String)
-    /// Too much waits for the recipient.
+    /// The recipient's backlog is full.
     case full(String)
-    /// States and inboxes of this node hold as much as they may.
+    /// This node has reached its memory limit for states and inboxes.
     case noRoom
 }
 
 extension LocalPlan.View {
-    /// Everybody whose home must be known before anything is done.
+    /// The participants whose home nodes must be resolved before the request runs.
     public var names: [String] {
         if case .step(let step) = self { return [step.participant] + step.messages.flatMap(\.names) }
         return participant.map { [$0] } ?? []
@@ -54,7 +54,7 @@ extension LocalPlan.View {
 }
 
 extension NativeAPI {
-    /// The most messages that a step sends, and their bytes together.
+    /// The maximum number of messages that a step sends, and their maximum total size.
     private static let stepMessages = 64, stepMessageBytes = 512 << 10
 
     /// `POST /participants/{participant}/step`.
@@ -64,10 +64,13 @@ extension NativeAPI {
         var fields = StepFields()
         try fields.read(asked.request.body)
         guard fields.messages.count <= Self.stepMessages else {
-            throw Problem.invalid("send", "has up to \(Self.stepMessages) messages")
+            throw Problem.invalid("send", "may have at most \(Self.stepMessages) messages")
         }
         let messages = try fields.messages.map { (said) throws(Problem) in
-            guard said.from == nil else { throw Problem.invalid("send.from", "is always who takes the step") }
+            guard said.from == nil else {
+                throw Problem.invalid(
+                    "send.from", "cannot be set: the sender is the participant that takes the step")
+            }
             guard said.key == nil else {
                 throw Problem.invalid("send.key", "is for POST /messages, not for steps")
             }
@@ -75,14 +78,16 @@ extension NativeAPI {
             said.from = name
             let message = try message(said, asked)
             guard message.delivery == .reliable else {
-                throw Problem.invalid("send.delivery", "is always reliable in a step")
+                throw Problem.invalid("send.delivery", "must be reliable in a step")
             }
-            guard message.names.count == 1 else { throw Problem.invalid("send.to", "is one name in a step") }
+            guard message.names.count == 1 else {
+                throw Problem.invalid("send.to", "must be a single name in a step")
+            }
             return message
         }
         guard messages.reduce(0, { $0 + $1.body.count }) <= Self.stepMessageBytes else {
             throw Problem(
-                .contentTooLarge, "the messages of a step have up to \(Self.stepMessageBytes) bytes together")
+                .contentTooLarge, "the messages of a step must total at most \(Self.stepMessageBytes) bytes")
         }
         return .step(
             ParticipantStep(participant: name, takes: fields.takes, state: fields.state, messages: messages))
@@ -114,7 +119,7 @@ extension NativeAPI {
                 write(outcome.stamp, to: &json)
                 json.endObject()
             }
-        case nil: preconditionFailure("nobody has tried the step")
+        case nil: preconditionFailure("the step was not attempted")
         }
     }
 
@@ -123,22 +128,25 @@ extension NativeAPI {
         case .noMessage(let id):
             Problem(
                 .messageNotFound,
-                "no message \(id) waits for '\(readable(step.participant.utf8))'; nothing was done"
+                """
+                message \(id) is not in the inbox of '\(readable(step.participant.utf8))'; nothing was \
+                changed
+                """
             ).with("id", .text(id.description))
         case .logged(let id):
             Problem(
                 .badRequest,
-                "message \(id) is a logged one: it is taken out by POST /inbox/{participant}/ack, not by a "
-                    + "step, which is taken in memory"
+                "message \(id) is logged, and a step only consumes in-memory messages; use POST "
+                    + "/inbox/{participant}/ack"
             ).with("id", .text(id.description))
         case .noRecipient(let name): noParticipant(name)
         case .full(let name): fullInbox(name)
         case .noRoom:
-            Problem(.quotaExceeded, "this node holds as many bytes of states and messages as it may")
+            Problem(.quotaExceeded, "this node has reached its memory limit for states and messages")
         }
     }
 
-    /// The clocks of an event, as far as they are known.
+    /// Writes the logical timestamps that are set.
     func write(_ stamp: Stamp, to json: inout JSONWriter) {
         if let lamport = stamp.lamport { json.field("lamport", lamport) }
         if let hybrid = stamp.hybrid { json.field("hlc", hybrid.text) }
@@ -150,7 +158,7 @@ extension NativeAPI {
     }
 }
 
-/// The members of a step's JSON form.
+/// The JSON fields of a step.
 private struct StepFields {
     var takes: [RequestID] = []
     var state: [UInt8]?
@@ -184,9 +192,9 @@ private struct StepFields {
 
     private mutating func take(_ text: String) throws(Problem) {
         guard let id = RequestID(text) else {
-            throw Problem.invalid("take", "has ids of messages, not '\(readable(text.utf8))'")
+            throw Problem.invalid("take", "must contain message ids, not '\(readable(text.utf8))'")
         }
-        guard takes.count < 1_000 else { throw Problem.invalid("take", "has up to 1000 messages") }
+        guard takes.count < 1_000 else { throw Problem.invalid("take", "may have at most 1000 messages") }
         takes.append(id)
     }
 

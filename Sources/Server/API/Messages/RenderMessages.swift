@@ -1,4 +1,4 @@
-// Answers about messages from participant to participant.
+// Responses about messages between participants.
 
 import Clocks
 public import HTTP
@@ -8,7 +8,8 @@ public import Store
 public import WatchProtocol
 
 extension NativeAPI {
-    /// The answer to a message: 202 if any recipient may get it, else the problem of the first that can't.
+    /// Renders the response to a send: 202 if any recipient can get the message, otherwise the first
+    /// recipient's error.
     public func render(
         message plan: MessagePlan, record: MessageRecord, context: AnswerContext
     ) -> HTTP.Response {
@@ -37,10 +38,10 @@ extension NativeAPI {
     }
 
     static func fullInbox(_ name: String) -> Problem {
-        Problem(.queueFull, "the message can't be taken for '\(readable(name.utf8))' now")
+        Problem(.queueFull, "the inbox or send queue for '\(readable(name.utf8))' is full")
     }
 
-    /// What is known of a logged message once its command was applied; nil if it was refused.
+    /// Returns the record of a logged message after its command was applied; nil if it was rejected.
     public func record(
         of plan: WritePlan, id: RequestID, outcome: Store.Outcome, at time: WallTime
     ) -> (record: MessageRecord, deliveries: [LoggedDelivery])? {
@@ -67,7 +68,7 @@ extension NativeAPI {
         return (record, deliveries)
     }
 
-    /// The answer to a logged message.
+    /// Renders the response to sending a logged message.
     func render(
         sent outcome: Store.Outcome, plan: WritePlan, context: AnswerContext
     ) -> HTTP.Response? {
@@ -77,8 +78,8 @@ extension NativeAPI {
         return render(message: message, record: record, context: context)
     }
 
-    /// The answer to a message whose sender wanted to know what became of it: 202 if that is still open for
-    /// some recipient.
+    /// Renders the response to a send with `wait=ack`. The status is 202 if any recipient's result is still
+    /// pending.
     public func render(
         awaited plan: MessagePlan, record: MessageRecord?, of id: RequestID, context: AnswerContext
     ) -> HTTP.Response {
@@ -89,7 +90,7 @@ extension NativeAPI {
         return response
     }
 
-    /// The answer to what became of a message.
+    /// Renders a message's delivery status.
     public func render(
         record: MessageRecord?, of id: RequestID, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -156,30 +157,33 @@ extension NativeAPI {
         if !trace.state.isEmpty { json.field("tracestate", trace.state) }
     }
 
-    /// The beginning of a stream of messages.
+    /// Returns the response head of an inbox stream.
     public func inboxStream(
         _ stream: InboxStream, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
         streamHead(stream.format, revision: context.revision, traits: traits, context: context)
     }
 
-    /// A message as a piece of a stream. It has no `id:` from which a stream could go on: what was not
-    /// acknowledged comes again.
+    /// Renders a message as a stream item. It has no `id:` to resume from, because unacknowledged messages
+    /// are redelivered anyway.
     public func line(of item: NodeStatus.InboxItem, _ format: WatchFormat) -> [UInt8] {
         watchLine("message", format) { write(item, to: &$0) }
     }
 
-    /// The last piece of a stream whose inbox is not here any more: its participant has gone, or moved.
+    /// Renders the last item of a stream whose participant was removed or moved to another node.
     public func inboxGone(_ name: String, _ format: WatchFormat, context: AnswerContext) -> [UInt8] {
         line(Self.noParticipant(name), format, context: context)
     }
 
-    /// The answer to a message that is too long for what is promised of it.
+    /// Renders the error for a message that is too large for its delivery guarantee.
     public func tooLong(_ plan: MessagePlan, most: Int, context: AnswerContext) -> HTTP.Response {
         problem(
             .contentTooLarge,
             detail:
-                "with delivery=\(plan.delivery.rawValue) a message with its names has up to \(most) bytes",
+                """
+                with delivery=\(plan.delivery.rawValue) a message, including its names, must be at most \
+                \(most) bytes
+                """,
             traits: plan.traits, context: context)
     }
 }

@@ -1,16 +1,16 @@
-// Answers with a global snapshot: what all participants showed, and what was on its way between them.
+// Rendering of global snapshots: all participants' states, and the messages in flight between them.
 
 import JSON
 public import Links
 import Primitives
 
-/// A global snapshot as the node that was asked put it together.
+/// A global snapshot, as assembled by the node that received the request.
 public struct GlobalSnapshot: Sendable {
-    /// A participant or a node with what it showed.
+    /// A participant or node and its published state.
     public struct Process: Sendable {
-        /// Its name, and that of the node that keeps its state.
+        /// The process's name, and the name of its home node.
         public var name, home: String
-        /// What it showed last, and when; nil if it has shown nothing.
+        /// The last published state, if any.
         public var state: ParticipantState?
 
         package init(name: String, home: String, state: ParticipantState?) {
@@ -20,13 +20,13 @@ public struct GlobalSnapshot: Sendable {
         }
     }
 
-    /// A message that was sent and not taken out.
+    /// A message that was sent but not yet consumed.
     public struct Message: Sendable {
-        /// Who gets it: a participant or a node.
+        /// The recipient participant or node.
         public var to: String
-        /// Whether it had come to the inbox.
+        /// Whether the message had reached the inbox.
         public var isInInbox: Bool
-        /// The message; its time is that of its coming, or that of the snapshot.
+        /// The message. Its time is the arrival time, or else the snapshot time.
         public var item: NodeStatus.InboxItem
 
         package init(to: String, isInInbox: Bool, item: NodeStatus.InboxItem) {
@@ -36,11 +36,11 @@ public struct GlobalSnapshot: Sendable {
         }
     }
 
-    /// Who is not in it, though it should be.
+    /// A process that is missing from the snapshot.
     public struct Gap: Sendable {
-        /// A participant or a node, and the node that keeps its state.
+        /// The process's name, and the name of its home node.
         public var name, home: String
-        /// Why it is not.
+        /// The reason why it is missing.
         public var reason: CutGap
 
         package init(name: String, home: String, reason: CutGap) {
@@ -51,14 +51,14 @@ public struct GlobalSnapshot: Sendable {
     }
 
     package var id: CutID
-    /// All that are in it, nodes and participants, and the messages between them.
+    /// The included nodes and participants, and the messages between them.
     public var processes: [Process] = [], messages: [Message] = []
-    /// Who is not in it.
+    /// The processes that are missing from the snapshot.
     public var missing: [Gap] = []
-    /// Ways from node to node on which more may have been.
+    /// The channels between nodes whose recording did not finish, so that messages may be missing.
     public var open: [(from: String, to: String)] = []
 
-    /// Makes one that shows nothing yet.
+    /// Creates an empty snapshot.
     public init(id: CutID) { self.id = id }
 }
 
@@ -124,7 +124,7 @@ extension NativeAPI {
 }
 
 extension CutGap {
-    /// What it is called in answers.
+    /// The reason as responses show it.
     fileprivate var word: String {
         switch self {
         case .silent: "no_answer"

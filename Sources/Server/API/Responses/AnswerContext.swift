@@ -1,44 +1,44 @@
-// What the node knows at the moment of an answer and every answer tells in its headers.
+// The node state that every response reports in its headers.
 
 public import HTTP
 public import Primitives
 
-/// What the node knows at the moment of an answer.
+/// The node's state at the time of a response.
 public struct AnswerContext: Sendable {
-    /// A guarantee that was given, as `Parley-Consistency` tells it.
+    /// The consistency level of a read, as reported in `Parley-Consistency`.
     public enum Consistency: String, Sendable { case linearizable, stale }
 
     /// The leader, as far as this node knows.
     public struct Leader: Sendable, Equatable {
         package var name: String
-        /// The URL that clients reach it at, without a slash at the end.
+        /// The leader's client URL, without a trailing slash.
         public var url: String
-        /// Makes the hint.
+        /// Creates a leader hint.
         public init(name: String, url: String) {
             self.name = name
             self.url = url
         }
     }
 
-    /// Where the time went, for `?explain`.
+    /// The timing breakdown for `?explain`.
     public struct Explanation: Sendable, Equatable {
         /// One stage of the request and how long it took.
         public struct Stage: Sendable, Equatable {
-            /// A token, as in `fsync`.
+            /// The stage's name, such as `fsync`.
             public var name: String
-            /// Its length.
+            /// The stage's duration.
             public var duration: Instant.Span
-            /// Makes the stage.
+            /// Creates a stage.
             public init(name: String, duration: Instant.Span) {
                 self.name = name
                 self.duration = duration
             }
         }
-        /// The stages in their order.
+        /// The stages, in order.
         public var stages: [Stage]
         /// The names of the members that had the write on disk when it was committed.
         public var acknowledgedBy: [String]
-        /// Makes the explanation.
+        /// Creates an explanation.
         public init(stages: [Stage] = [], acknowledgedBy: [String] = []) {
             self.stages = stages
             self.acknowledgedBy = acknowledgedBy
@@ -49,28 +49,28 @@ public struct AnswerContext: Sendable {
     public var revision: Revision
     /// The node's term.
     public var term: Term
-    /// Who leads.
+    /// The current leader, if known.
     public var leader: Leader?
-    /// The request's identifier, if it was given one.
+    /// The request's ID, if one was assigned.
     public var requestID: RequestID?
-    /// The guarantee that a read was given.
+    /// The consistency level at which a read was served.
     public var consistency: Consistency?
-    /// How old this node's knowledge may be, for stale reads.
+    /// For stale reads, an upper bound on the age of this node's state.
     public var lagMilliseconds: Int64?
-    /// The node that carried out a forwarded request.
+    /// The node that served a forwarded request.
     public var servedBy: String?
-    /// Where the time went.
+    /// The timing breakdown, if requested.
     public var explanation: Explanation?
-    /// How long a timer of the state still runs by this node's clock, in milliseconds.
+    /// Returns the remaining time of a store timer by this node's clock, in milliseconds.
     public var timeLeft: (@Sendable (UInt64) -> Int64?)?
 
-    /// Whether nobody has to wait while the answer is made.
+    /// Whether the response is rendered off the event loop, and so may be slow.
     public var mayTakeLong = false
 
-    /// This node's clock, to tell what is in the future; nil: only the store's own time counts.
+    /// This node's wall-clock time, for rejecting future timestamps. If nil, only the store's time is used.
     public var time: WallTime?
 
-    /// Makes a context with what every answer has; the rest is set where it applies.
+    /// Creates a context with the fields that every response needs.
     public init(revision: Revision, term: Term = .zero, leader: Leader? = nil) {
         self.revision = revision
         self.term = term
@@ -79,8 +79,8 @@ public struct AnswerContext: Sendable {
 }
 
 extension NativeAPI {
-    /// Adds what every answer has to one that was made without knowing the node's state
-    /// (``Plan/answer(_:)``, or an answer of the program's own).
+    /// Adds the standard headers to a response that was built without the node's state, such as
+    /// ``Plan/response(_:)``.
     public func complete(_ response: inout HTTP.Response, context: AnswerContext) {
         response.setField("Parley-Node", settings.nodeName)
         response.setField("Parley-Revision", context.revision.rawValue)
@@ -89,7 +89,7 @@ extension NativeAPI {
         }
     }
 
-    /// Adds the fields that every answer has. This is the hot path; short strings cost no allocation.
+    /// Adds the standard headers. This is a hot path; short strings need no allocation.
     func addContext(
         to response: inout HTTP.Response, revision: Revision, traits: RequestTraits, context: AnswerContext
     ) {
@@ -119,7 +119,7 @@ extension NativeAPI {
         response.setField("Server-Timing", parts.joined(separator: ", "))
     }
 
-    /// Lets pages of an allowed origin read the answer.
+    /// Adds the CORS headers for an allowed origin.
     func addOrigin(to response: inout HTTP.Response, traits: RequestTraits) {
         guard let origin = traits.allowedOrigin else { return }
         response.setField("Access-Control-Allow-Origin", origin)
@@ -127,8 +127,8 @@ extension NativeAPI {
         response.setField("Access-Control-Expose-Headers", NativeAPI.exposedFields)
     }
 
-    /// The response headers that pages of allowed origins may read. Listed, since `*` and prefixes mean
-    /// nothing here (Fetch standard, CORS protocol).
+    /// The response headers exposed to allowed origins. They are listed explicitly because wildcards and
+    /// prefixes do not apply here (Fetch standard, CORS protocol).
     static let exposedFields =
         "ETag, Retry-After, Link, Location, Parley-Node, Parley-Revision, Parley-Request-Id, "
         + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, "

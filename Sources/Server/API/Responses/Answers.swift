@@ -1,4 +1,4 @@
-// The shapes that most answers share.
+// Helpers for building common responses.
 
 import HTTP
 import JSON
@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 extension NativeAPI {
-    /// An answer of one JSON document, which `write` writes.
+    /// Returns a response whose body is the JSON document that `write` produces.
     func json(
         status: Int = 200, revision: Revision, traits: RequestTraits, context: AnswerContext,
         _ write: (inout JSONWriter) -> Void
@@ -20,7 +20,7 @@ extension NativeAPI {
         return response
     }
 
-    /// An answer of plain text.
+    /// Returns a plain-text response.
     func text(
         _ text: String, status: Int = 200, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -37,7 +37,7 @@ extension NativeAPI {
         response.addField("ETag", "\"" + String(revision.rawValue) + "\"")
     }
 
-    /// Writes a key with everything that is known of it, as a member or an element.
+    /// Writes a key with its value and metadata, as an object member or an array element.
     func write(_ item: Item, named name: String? = nil, to json: inout JSONWriter) {
         if let name { json.name(name) }
         json.beginObject()
@@ -50,7 +50,7 @@ extension NativeAPI {
         json.endObject()
     }
 
-    /// Writes a key of a list.
+    /// Writes one row of a listing.
     func write(_ row: Row, withValue: Bool, _ times: LeaseTimes, to json: inout JSONWriter) {
         json.beginObject()
         json.bytesField("key", row.key)
@@ -67,7 +67,7 @@ extension NativeAPI {
     }
 }
 
-/// How long leases still run, as far as the node that is asked knows.
+/// Looks up the remaining time of leases, as this node measures it.
 struct LeaseTimes: Sendable {
     private let keyspace: Keyspace
     private let timeLeft: (@Sendable (UInt64) -> Int64?)?
@@ -77,7 +77,7 @@ struct LeaseTimes: Sendable {
         timeLeft = context.timeLeft
     }
 
-    /// In milliseconds.
+    /// Returns the lease's remaining time in milliseconds.
     func left(_ lease: String) -> Int64? {
         guard let timeLeft, let lease = keyspace.lease(lease) else { return nil }
         return timeLeft(lease.timer)
@@ -95,14 +95,14 @@ func appendDecimal(_ number: UInt64, to output: inout [UInt8]) {
     output[start...].reverse()
 }
 
-/// Appends the text of a literal.
+/// Appends a string literal.
 func append(_ text: StaticString, to output: inout [UInt8]) {
     // Safe: a static string's storage is constant and has this length.
     unsafe output.append(
         contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
 }
 
-/// Whether bytes are printable ASCII that means nothing to JSON.
+/// Whether the bytes are printable ASCII that needs no JSON escaping.
 func isPlain(_ bytes: [UInt8]) -> Bool {
     for byte in bytes where byte &- 32 >= 95 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
         return false

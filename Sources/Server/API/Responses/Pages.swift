@@ -1,4 +1,4 @@
-// Answers to writes, and pages of lists.
+// Helpers for write responses and paginated lists.
 
 import HTTP
 import JSON
@@ -6,7 +6,7 @@ public import Primitives
 import Store
 
 extension NativeAPI {
-    /// A page of a list; it goes on after `last` if there is one.
+    /// Renders one page of a list. If `last` is set, the next page starts after it.
     func page(
         _ last: String?, _ fingerprint: UInt64, _ link: PageLink, _ revision: Revision,
         _ traits: RequestTraits, _ context: AnswerContext, _ items: (inout JSONWriter) -> Void
@@ -28,7 +28,7 @@ extension NativeAPI {
         return response
     }
 
-    /// Where a thing is that was made.
+    /// Adds the `Location` header for a newly created resource.
     func addLocation(_ path: String, _ name: String, to response: inout HTTP.Response) {
         var location = Array(path.utf8)
         Percent.encode(Array(name.utf8), keepingSlashes: false, into: &location)
@@ -60,19 +60,22 @@ extension NativeAPI {
     }
 
     static func compacted(_ compact: Revision, _ current: Revision) -> Problem {
-        Problem(.compacted, "history before revision \(compact) was dropped; the current one is \(current)")
-            .with("compact_revision", .number(compact.rawValue))
-            .with("current_revision", .number(current.rawValue))
+        Problem(
+            .compacted,
+            "the history before revision \(compact) was compacted; the current revision is \(current)"
+        )
+        .with("compact_revision", .number(compact.rawValue))
+        .with("current_revision", .number(current.rawValue))
     }
 
-    /// What a client is told that has seen a revision to which the cluster never came.
+    /// Returns the message for a client that has seen a revision that this cluster never reached.
     public static func otherHistory(than known: Revision, _ current: Revision) -> String {
-        "revision \(known) is of another history: this cluster has only come to \(current). It was restored "
-            + "or built anew; read again what you need"
+        "revision \(known) is from another history: this cluster has only reached \(current). It was "
+            + "restored or recreated; read the data again"
     }
 
-    /// The same as a problem. Nil if the cluster may have come to it: a node that nobody has confirmed may be
-    /// behind.
+    /// Returns that message as a problem, or nil if the cluster may have reached `known`. Only a linearizable
+    /// read can tell, because this node may be behind.
     static func otherHistory(
         than known: Revision, _ current: Revision, _ context: AnswerContext
     ) -> Problem? {

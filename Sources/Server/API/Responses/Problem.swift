@@ -1,60 +1,59 @@
-// Every failure as one value, and its form on the wire: `application/problem+json` (RFC 9457), or one line of
-// text for those who ask for text.
+// Request errors and their wire format: `application/problem+json` (RFC 9457), or one line of text for
+// clients that prefer text.
 
 public import HTTP
 import JSON
 import Primitives
 
-/// A failure of one request, in words and with what a program needs to react.
+/// A request error, with a description for people and structured fields for programs.
 public struct Problem: Error, Sendable {
-    /// An additional member of the JSON form.
+    /// The value of an extension member in the JSON document.
     public enum Member: Sendable, Equatable {
-        /// Text.
+        /// A string.
         case text(String)
-        /// A whole number.
+        /// An integer.
         case number(UInt64)
-        /// Bytes, shown as text if they are UTF-8 and in base 64 under `…_b64` otherwise.
+        /// Bytes, written as a string if they are valid UTF-8, and otherwise as Base64 under `…_b64`.
         case bytes([UInt8])
-        /// What is wrong with each field.
+        /// Validation errors, by field.
         case errors([FieldError])
-        /// JSON that is written already.
+        /// Already encoded JSON.
         case json([UInt8])
     }
 
-    /// What is wrong with one field of a request.
+    /// A validation error for one request field.
     public struct FieldError: Sendable, Equatable {
-        /// The field.
+        /// The field's name or path.
         public let field: String
         package let message: String
-        /// Makes the description.
+        /// Creates a field error.
         public init(field: String, message: String) {
             self.field = field
             self.message = message
         }
     }
 
-    /// Which failure.
+    /// The error code.
     public var code: ProblemCode
-    /// What happened in this case, in one sentence.
+    /// A one-sentence description of this occurrence.
     public var detail: String
-    /// More for programs, in the order in which they are written.
+    /// The extension members, in output order.
     public var members: [(name: String, value: Member)] = []
-    /// Whole seconds after which trying again makes sense; at least 1.
+    /// The `Retry-After` value in seconds, at least 1.
     public var retryAfter: Int?
-    /// The methods that the path takes, for `Allow`.
+    /// The methods that the path supports, for `Allow`.
     public var allow: String?
-    /// Whether the connection is of no more use.
+    /// Whether the connection must be closed after the response.
     public var closes = false
 
-    /// Makes a problem; without a detail the catalogue's cause is given.
+    /// Creates a problem. The detail defaults to the catalogue's cause.
     public init(_ code: ProblemCode, _ detail: String? = nil) {
         self.code = code
         self.detail = detail ?? code.entry.cause
         if code.status == 503 || code.status == 504 || code.status == 429 { retryAfter = 1 }
     }
 
-    /// What a failure while reading members of a JSON object comes to. Readers throw nothing but JSON errors
-    /// and problems.
+    /// Converts an error from parsing a JSON body. Parsers throw only JSON errors and problems.
     init(reading error: any Error) {
         switch error {
         case let problem as Problem: self = problem
@@ -64,24 +63,25 @@ public struct Problem: Error, Sendable {
         }
     }
 
-    /// A field of a request is not as it has to be; the message goes on after the field's name.
+    /// Returns a validation error. `message` continues a sentence that starts with the field's name.
     static func invalid(_ field: String, _ message: String) -> Problem {
         Problem(.invalid, "\(field.isEmpty ? "the body" : field) \(message)")
             .with("errors", .errors([FieldError(field: field, message: message)]))
     }
 
-    /// A member of a JSON object that is none of `names`; the object stands at `path`, which ends with a dot.
+    /// Returns the error for a JSON member that is not in `names`. `path` locates the object and ends with a
+    /// dot.
     static func unknownMember(_ name: String, under path: String = "", among names: [String]) -> Problem {
         let shown = readable((path + name).utf8)
         let problem = Problem(
             .unknownParameter,
-            "there is no \(shown); what may stand there is \(names.joined(separator: ", "))"
+            "unknown member \(shown); the valid members are \(names.joined(separator: ", "))"
         ).with("parameter", .text(shown))
         guard let suggestion = nearest(to: name, among: names) else { return problem }
         return problem.with("nearest", .text(suggestion))
     }
 
-    /// The same problem with one more member.
+    /// Returns the problem with one more extension member.
     public consuming func with(_ name: String, _ value: Member) -> Problem {
         members.append((name, value))
         return self
@@ -89,7 +89,7 @@ public struct Problem: Error, Sendable {
 }
 
 extension HTTP.Response {
-    /// The problem that it tells of, if it does.
+    /// The response's error code, if it is an error.
     public var problem: ProblemCode? {
         get { mark == 0 ? nil : ProblemCode(rawValue: mark - 1) }
         set { mark = newValue.map { $0.rawValue + 1 } ?? 0 }
@@ -97,8 +97,8 @@ extension HTTP.Response {
 }
 
 extension NativeAPI {
-    /// The answer for a problem with nothing more to say about it than the catalogue does. Adds what goes
-    /// with the code: `leader_url` to `not_leader`, `lag_ms` to `too_stale`.
+    /// Renders a problem that has no extension members of its own. Adds `leader_url` to `not_leader` and
+    /// `lag_ms` to `too_stale`.
     public func problem(
         _ code: ProblemCode, detail: String? = nil, traits: RequestTraits = RequestTraits(),
         context: AnswerContext
@@ -106,7 +106,7 @@ extension NativeAPI {
         problem(Problem(code, detail), traits: traits, context: context)
     }
 
-    /// The answer for a problem.
+    /// Renders a problem.
     public func problem(
         _ problem: Problem, traits: RequestTraits = RequestTraits(), context: AnswerContext
     ) -> HTTP.Response {
@@ -125,8 +125,8 @@ extension NativeAPI {
         return response
     }
 
-    /// The answer for a problem found before the request reached the node's state: without revision and
-    /// request id, which ``complete(_:context:)`` adds.
+    /// Renders a problem that was found before the node's state was consulted. ``complete(_:context:)`` adds
+    /// the revision and request ID later.
     func early(_ problem: Problem, traits: RequestTraits) -> HTTP.Response {
         var response = bare(problem, traits: traits, context: nil)
         addOrigin(to: &response, traits: traits)
@@ -156,7 +156,8 @@ extension NativeAPI {
         if let seconds = problem.retryAfter { response.setField("Retry-After", max(1, seconds)) }
         if let allow = problem.allow { response.setField("Allow", allow) }
         if entry.code == .unauthenticated {
-            // One header for each challenge: browsers and Java's HttpClient read only the first of a line.
+            // Send one header per challenge, because browsers and Java's HttpClient read only the first
+            // challenge in a line.
             response.addField("WWW-Authenticate", "Bearer realm=\"parley\"" as StaticString)
             if !traits.flags.contains(.isByScript) {
                 response.addField("WWW-Authenticate", "Basic realm=\"parley\"" as StaticString)
@@ -178,7 +179,7 @@ extension NativeAPI {
         return json.take()
     }
 
-    /// Writes a problem as a JSON object: the body of an answer, or the `error` member of a line in a stream.
+    /// Writes a problem as a JSON object, for a response body or the `error` member of a stream line.
     func write(_ problem: Problem, context: AnswerContext?, to json: inout JSONWriter) {
         let entry = problem.code.entry
         json.beginObject()

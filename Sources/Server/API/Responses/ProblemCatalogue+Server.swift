@@ -1,31 +1,31 @@
-// The rest of the catalogue: what went wrong with the node, or with the cluster.
+// The error catalogue's entries for node and cluster failures.
 
 extension ProblemCode {
     static let ofTheServer: [Entry] = [
         entry(
             .internal, "internal", 500, "Internal error", applied: .unknown, retry: .withIdempotencyKey,
-            cause: "A defect of the server.", remedy: "Report it with the request id.",
+            cause: "A bug in the server.", remedy: "Report it with the request id.",
             example: "(none known)"),
         entry(
             .notImplemented, "not_implemented", 501, "Not implemented",
             cause:
-                "The method, parameter or header is known but not supported by this version. It is refused "
-                + "rather than ignored, because the request would mean something else without it.",
-            remedy: "Leave it out if the request is meant without it.",
+                "This version recognises the method, parameter or header but does not support it. It "
+                + "is rejected because ignoring it would change the meaning of the request.",
+            remedy: "Remove it if the request does not need it.",
             example: "curl -X PUT '$P/kv/a?ttl=30s' -d 1"),
         entry(
             .noLeader, "no_leader", 503, "No leader", retry: .safe,
-            cause: "No leader was found in time. If the node lacks a quorum, its /readyz says so.",
-            remedy: "Try again after Retry-After; reads with consistency=stale are answered.",
+            cause: "No leader was found in time. If the node lacks a quorum, its /readyz reports that.",
+            remedy: "Try again after Retry-After. Reads with consistency=stale still work.",
             example: "curl $P/leader"),
         entry(
             .noQuorum, "no_quorum", 503, "No quorum", retry: .safe,
-            cause: "A majority of the members did not confirm in time that the leader still leads.",
+            cause: "A majority of the members did not confirm the leader's leadership in time.",
             remedy: "Try again, or read with consistency=stale.", example: "curl $P/kv/a"),
         entry(
             .tooStale, "too_stale", 503, "Too stale", retry: .safe,
-            cause: "This node's copy is older than max_lag, or did not reach min_revision in time.",
-            remedy: "Allow more, ask another node, or add or=linearizable.",
+            cause: "This node's replica is older than max_lag, or did not reach min_revision in time.",
+            remedy: "Allow more lag or time, use another node, or add or=linearizable.",
             example: "curl '$P/kv/a?consistency=stale&max_lag=1ms'"),
         entry(
             .shuttingDown, "shutting_down", 503, "Shutting down", retry: .safe,
@@ -38,47 +38,48 @@ extension ProblemCode {
             example: "(a replica that has diverged)"),
         entry(
             .overloaded, "overloaded", 503, "Overloaded", retry: .safe,
-            cause: "A bounded queue of the node is full; the request was not taken in.",
-            remedy: "Try again after Retry-After, with fewer requests at a time.",
-            example: "(more writes than the disk can take)"),
+            cause: "One of the node's bounded queues is full, so the request was not accepted.",
+            remedy: "Try again after Retry-After, with fewer concurrent requests.",
+            example: "(more writes than the disk can sustain)"),
         entry(
             .storageFull, "storage_full", 503, "Storage full", retry: .safe,
-            cause: "The disk of a node that is needed has too little room for writes.",
+            cause: "A node that is needed for writes has too little free disk space.",
             remedy:
-                "Delete keys and compact the history, or make the disk larger. Reads, renewals and whatever "
-                + "frees room go on.", example: "curl -X PUT $P/kv/a -d 1"),
+                "Delete keys and compact the history, or enlarge the disk. Reads, renewals and "
+                + "requests that free space still work.", example: "curl -X PUT $P/kv/a -d 1"),
         entry(
             .forwardLoop, "forward_loop", 503, "Forward loop", retry: .safe,
-            cause: "A forwarded request reached a node that does not lead either.",
-            remedy: "Try again: leadership is moving.", example: "(during an election)"),
+            cause: "A forwarded request reached a node that is not the leader either.",
+            remedy: "Try again; the leader is changing.", example: "(during an election)"),
         entry(
             .outcomeUnknown, "outcome_unknown", 504, "Outcome unknown", applied: .unknown,
             retry: .withIdempotencyKey,
-            cause: "The write was handed to the cluster, and time or leadership ran out before the outcome "
-                + "was known. It may have happened or may yet happen.",
-            remedy: "Ask GET /requests/{id} with the id of the answer; POST /requests/{id}/cancel makes the "
-                + "outcome certain. With an Idempotency-Key the request can be repeated safely.",
+            cause: "The write was submitted to the cluster, but the request timed out or the leader "
+                + "changed before the outcome was known. It may have been applied, or may still be.",
+            remedy: "Call GET /requests/{id} with the id from the response; POST /requests/{id}/cancel "
+                + "makes the outcome definite. A request with an Idempotency-Key can be retried "
+                + "safely.",
             example: "curl -X PUT '$P/kv/a?timeout=1ms' -d 1"),
         entry(
             .versionNotSupported, "version_not_supported", 505, "HTTP version not supported",
-            cause: "The request is not in HTTP/1.0 or HTTP/1.1.", remedy: "Use HTTP/1.1.",
+            cause: "The request does not use HTTP/1.0 or HTTP/1.1.", remedy: "Use HTTP/1.1.",
             example: "curl --http2-prior-knowledge $P/version"),
         entry(
             .quotaExceeded, "quota_exceeded", 507, "Quota exceeded", retry: .safe,
             cause:
-                "Leases, locks, queues and the like hold as many entries or bytes as a cluster takes; or the "
-                + "keys under a prefix would take more than its quota: prefix and max_bytes say which.",
+                "The cluster has reached its limit of entries or bytes for leases, locks, queues and "
+                + "similar resources; or the keys under a prefix would exceed its quota, which prefix "
+                + "and max_bytes identify.",
             remedy:
-                "Let some end, or revoke, release and delete what is not needed. GET /auth/quotas has the "
-                + "quotas.",
+                "Revoke, release or delete unused resources, or let them expire. GET /auth/quotas "
+                + "lists the quotas.",
             example: "curl -X POST \"$P/leases?ttl=30s\""),
         entry(
             .memoryFull, "memory_full", 507, "Memory full", retry: .safe,
             cause:
-                "A node uses nearly all the memory that it may have (--memory-limit), and every node holds "
-                + "the whole store.",
-            remedy: "Delete keys and compact the history, or give the nodes more memory. Reads, "
-                + "renewals and whatever frees room go on.",
+                "A node is close to its --memory-limit. Every node keeps the whole store in memory.",
+            remedy: "Delete keys and compact the history, or give the nodes more memory. Reads, renewals "
+                + "and requests that free memory still work.",
             example: "curl -X PUT $P/kv/a -d 1"),
     ]
 }

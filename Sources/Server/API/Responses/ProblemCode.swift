@@ -1,41 +1,41 @@
-// The catalogue of everything that can go wrong, in one table: it drives the answers, GET /problems and the
-// OpenAPI document. A code, once published, keeps its meaning.
+// The catalogue of all errors. It drives error responses, GET /problems and the OpenAPI document. A published
+// code never changes its meaning.
 
-/// A stable name for one way in which a request can fail; clients switch on it.
+/// A stable error code that clients can switch on.
 public enum ProblemCode: UInt8, Sendable, CaseIterable {
-    /// The request makes no sense, and no other code says why.
+    /// The request is invalid, and no more specific code applies.
     case badRequest
-    /// The body is not the JSON that was asked for.
+    /// The body is not the expected JSON.
     case badJSON
-    /// A query parameter or JSON member that does not exist here.
+    /// An unknown query parameter or JSON member.
     case unknownParameter
-    /// A key of no bytes, of too many, or wrongly percent-encoded.
+    /// The key is empty, too long or wrongly percent-encoded.
     case badKey
-    /// A length of time that can't be read.
+    /// A duration is invalid.
     case badDuration
     /// A revision that the store has not reached.
     case futureRevision
-    /// A time of a logical clock that is further ahead of this machine's clock than is allowed.
+    /// A hybrid timestamp is too far ahead of this node's clock.
     case clockAhead
-    /// It is not known who asks.
+    /// Credentials are missing or invalid.
     case unauthenticated
-    /// Whoever asks may not do that.
+    /// The caller lacks a permission.
     case permissionDenied
     /// A state-changing request from a web page of another site.
     case originDenied
-    /// The node was started without what is asked for.
+    /// The feature is not enabled on this node.
     case featureDisabled
-    /// The node takes this request over TLS only.
+    /// The request requires TLS.
     case encryptionNeeded
-    /// The node wants to see a certificate.
+    /// The request requires a client certificate.
     case certificateNeeded
-    /// A request for nodes, from who has not shown to be one.
+    /// A request to a peer route has no node credentials.
     case unprovenPeer
     /// There is no such key.
     case keyNotFound
-    /// There is no such lease, or not any more.
+    /// The lease does not exist or has ended.
     case leaseNotFound
-    /// Nothing is known of a request with that idempotency key.
+    /// No request with that idempotency key is known.
     case requestNotFound
     /// There is no such queue.
     case queueNotFound
@@ -51,7 +51,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case partNotFound
     /// There is no such group.
     case groupNotFound
-    /// The group has no such member, or not any more.
+    /// The worker is not a member of the group.
     case notAMember
     /// Another process has taken over the group membership.
     case memberFenced
@@ -59,19 +59,19 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case participantNotFound
     /// There is no such barrier.
     case barrierNotFound
-    /// Nobody holds a lock, nor waits for it.
+    /// The lock has no holder and no waiters.
     case lockNotFound
     /// There is no such semaphore.
     case semaphoreNotFound
-    /// Nobody leads.
+    /// The election has no leader.
     case noLeaderElected
     /// There is no such member.
     case memberNotFound
-    /// There is no such fault, or not any more.
+    /// There is no such active fault.
     case faultNotFound
-    /// This node has no such snapshot, or not any more.
+    /// This node has no such snapshot.
     case snapshotNotFound
-    /// There is no such event here, or not any more.
+    /// This node has no such event.
     case eventNotFound
     /// This node knows no such message.
     case messageNotFound
@@ -79,59 +79,59 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case userNotFound
     /// There is no such role.
     case roleNotFound
-    /// There is no such token, or not any more.
+    /// There is no such token.
     case tokenNotFound
     /// No such path.
     case noSuchRoute
-    /// The path exists, for other methods.
+    /// The path does not support the method.
     case methodNotAllowed
     /// The request took too long to arrive.
     case requestTimeout
-    /// Create-only, and the key is there.
+    /// The resource to create already exists.
     case alreadyExists
-    /// Somebody else holds the lock, or is to get it first.
+    /// Another client holds the lock or is ahead in the queue.
     case lockHeld
-    /// Somebody else leads.
+    /// Another candidate is the leader.
     case electionLost
-    /// Too few permits of a semaphore are free.
+    /// The semaphore has too few available permits.
     case noPermits
-    /// It is not held with that token.
+    /// The token is not the holder's.
     case notHolder
     /// Leadership can't move to that member now.
     case transferRefused
-    /// The receipt gives no right to a message any more.
+    /// The receipt is no longer valid.
     case receiptExpired
-    /// What was asked for needs a queue without messages.
+    /// The operation needs an empty queue.
     case queueNotEmpty
-    /// Without that member too few would be left to decide.
+    /// The membership change would leave no quorum.
     case unsafeMembership
-    /// What was asked for needs a group without members.
+    /// The operation needs a group without members.
     case groupNotEmpty
-    /// The task was finished before.
+    /// The task has already finished.
     case taskFinished
     /// The job is completed, failed or cancelled.
     case jobFinished
-    /// Somebody else was first to do the part.
+    /// Another worker completed the part first.
     case partDone
     /// Not all parties of a barrier will arrive.
     case barrierBroken
-    /// The barrier is at another generation.
+    /// The barrier or group member is at a different generation.
     case otherGeneration
     /// The party has not arrived at the barrier.
     case notArrived
-    /// The request was cancelled before it came.
+    /// The request was cancelled before it was applied.
     case requestCancelled
-    /// A user has the role, or it is that of administrators.
+    /// The role is assigned to a user, or is the built-in admin role.
     case roleInUse
-    /// No administrator could come in any more.
+    /// The change would lock out all administrators.
     case lastAdministrator
     /// There are no users yet.
     case noAdministrator
-    /// Some node still runs a release that does not know what is asked for.
+    /// A node still runs a release that does not support the request.
     case upgradeUnfinished
-    /// The revision asked for was compacted.
+    /// The requested revision was compacted.
     case compacted
-    /// It is not known any more what a participant showed at that time.
+    /// The participant's state at that time is no longer retained.
     case stateForgotten
     /// A body of known length is needed.
     case lengthRequired
@@ -139,7 +139,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case preconditionFailed
     /// The guards of a transaction do not hold.
     case txnFailed
-    /// A fencing token is not that of a holder any more.
+    /// The fencing token is no longer the holder's.
     case fenceStale
     /// The body or value is over its limit.
     case contentTooLarge
@@ -147,45 +147,45 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case uriTooLong
     /// The body's type or encoding is not understood.
     case unsupportedMediaType
-    /// `Expect` asks for something that is not known.
+    /// The `Expect` header has an unsupported value.
     case expectationFailed
-    /// This node does not lead, and was told not to forward.
+    /// This node is not the leader, and the request forbids forwarding.
     case notLeader
-    /// The request names a host that this node does not answer for.
+    /// The `Host` header is not an allowed host.
     case misdirectedHost
     /// The idempotency key belongs to another request.
     case idempotencyKeyReused
-    /// Well-formed but not acceptable: each field is named.
+    /// The request is well formed but has invalid fields.
     case invalid
-    /// Tasks that each come after the next one, and the last after the first.
+    /// The tasks' dependencies form a cycle.
     case circularDependency
-    /// The times of a schedule never come.
+    /// The schedule matches no real date.
     case neverFires
-    /// The job's combination can't take such a result.
+    /// The result has the wrong type for the job's combine function.
     case unsuitedResult
-    /// Too many requests of this kind are under way.
+    /// A rate or concurrency limit was reached.
     case rateLimited
     /// The recipient's queue is full.
     case queueFull
-    /// The node has as many watches as it takes.
+    /// The node has reached its limit of watches.
     case tooManyWatchers
-    /// A stream's client reads too slowly for what it has to be given.
+    /// A stream's client reads too slowly.
     case slowConsumer
-    /// Too many wait for the same thing.
+    /// The resource has reached its limit of waiters.
     case tooManyWaiters
-    /// As many faults act as may.
+    /// The limit of active faults was reached.
     case tooManyFaults
     /// The header fields are over their limit.
     case fieldsTooLarge
-    /// A defect of the server.
+    /// A bug in the server.
     case `internal`
-    /// Another version of Parley does that, this one does not.
+    /// This version of Parley does not support the feature.
     case notImplemented
     /// No leader is known.
     case noLeader
-    /// A majority does not answer.
+    /// A majority did not respond.
     case noQuorum
-    /// The stale read is older than was allowed.
+    /// The replica is staler than the request allows.
     case tooStale
     /// The node is stopping.
     case shuttingDown
@@ -193,15 +193,15 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case outOfService
     /// A bounded queue of the node is full.
     case overloaded
-    /// The disk has too little room.
+    /// The disk has too little free space.
     case storageFull
     /// A forwarded request would have to be forwarded again.
     case forwardLoop
-    /// Nobody knows whether the write happened.
+    /// The write may or may not have been applied.
     case outcomeUnknown
-    /// The HTTP version is not spoken.
+    /// The HTTP version is not supported.
     case versionNotSupported
-    /// There is no room for more of what is agreed upon besides keys.
+    /// A limit on coordination resources, or a prefix quota, was reached.
     case quotaExceeded
     /// A node has too little memory.
     case memoryFull
@@ -209,60 +209,60 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
 
 /// Whether a failed write took effect.
 public enum Applied: String, Sendable {
-    /// It did not, and it never will.
+    /// The write was not applied and never will be.
     case no
-    /// It may have, or may yet.
+    /// The write may have been applied, or may still be.
     case unknown
 }
 
-/// What a client may do after a failure.
+/// Whether a failed request may be retried.
 public enum Retry: String, Sendable {
-    /// Sending the same request again can't do harm.
+    /// Retrying the request is safe.
     case safe
-    /// Only under the condition that a repeat is recognised.
+    /// Retrying is safe only with an idempotency key.
     case withIdempotencyKey = "with_idempotency_key"
     /// The same request will fail in the same way.
     case no
 }
 
 extension ProblemCode {
-    /// What the catalogue says of one code.
+    /// The catalogue entry of one code.
     public struct Entry: Sendable {
         /// The code that the entry belongs to.
         public let code: ProblemCode
-        /// The code as it appears in answers.
+        /// The code as it appears in responses.
         public let name: String
         /// The HTTP status.
         public let status: Int
-        /// A short name for people.
+        /// A short, human-readable title.
         public let title: String
         /// Whether the write took effect.
         public let applied: Applied
-        /// What the client may do.
+        /// Whether the request may be retried.
         public let retry: Retry
-        /// What happened.
+        /// The cause of the error.
         public let cause: String
-        /// What to do about it.
+        /// The recommended action.
         public let remedy: String
-        /// A request that gives this answer.
+        /// A request that produces this error.
         public let example: String
     }
 
-    /// What the catalogue says of this code.
+    /// This code's catalogue entry.
     public var entry: Entry { Self.catalogue[Int(rawValue)] }
 
-    /// The code as it appears in answers, as in `key_not_found`.
+    /// The code as it appears in responses, such as `key_not_found`.
     public var name: String { entry.name }
 
     /// The HTTP status that goes with this code.
     public var status: Int { entry.status }
 
-    /// The code with this name.
+    /// Looks up a code by its name.
     public init?(name: some StringProtocol) {
         guard let entry = Self.catalogue.first(where: { $0.name == name }) else { return nil }
         self = entry.code
     }
 
     /// Every code with its explanation, in the order of the cases.
-    public static let catalogue: [Entry] = ofTheRequest + ofTheState + ofTheServer
+    public static let catalogue: [Entry] = ofTheRequest + conflictsAndLimits + ofTheState + ofTheServer
 }

@@ -1,15 +1,15 @@
-// What can't be done with leases and whatever else is agreed upon besides keys, as problems.
+// Errors of coordination commands: leases, locks, queues and all other state besides keys.
 
 import Store
 
 extension NativeAPI {
-    /// Why a command of coordination changed nothing, as a problem.
+    /// Converts a rejected coordination command to a problem.
     static func problem(_ refusal: CoordinationRefusal) -> Problem {
         switch refusal {
         case .leaseNotFound(let id):
             Problem(.leaseNotFound, "there is no lease '\(id)'").with("lease", .text(id))
         case .leaseExists(let id):
-            Problem(.alreadyExists, "there is a lease '\(id)' already").with("lease", .text(id))
+            Problem(.alreadyExists, "the lease '\(id)' already exists").with("lease", .text(id))
         case .queue(let refusal): problem(refusal)
         case .barrier(let refusal): problem(refusal)
         case .task(let refusal): problem(refusal)
@@ -29,7 +29,9 @@ extension NativeAPI {
                     + "the request was not applied again"
             ).with("outcome", .text("expired"))
         case .full:
-            Problem(.quotaExceeded, "leases, locks, queues and the like have no room for more")
+            Problem(
+                .quotaExceeded,
+                "the storage limit for leases, locks, queues and similar resources has been reached")
         }
     }
 }

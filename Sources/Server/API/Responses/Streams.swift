@@ -1,4 +1,4 @@
-// What streams have in common, whatever they tell.
+// Helpers shared by all streaming responses.
 
 package import HTTP
 import JSON
@@ -6,7 +6,7 @@ import Primitives
 package import WatchProtocol
 
 extension NativeAPI {
-    /// After how many messages, and after what time, a stream ends; nil: never.
+    /// Returns the item count and the time after which a stream ends; nil means no limit.
     func streamEnd(_ parameters: Parameters) throws(Problem) -> (most: Int?, wait: Instant.Span?) {
         let most = settings.limits.maximumStream
         return (
@@ -15,13 +15,13 @@ extension NativeAPI {
         )
     }
 
-    /// Whether a stream is wanted as server-sent events.
+    /// Whether the client prefers server-sent events.
     package func wantsEvents(_ request: HTTP.Request) -> Bool {
         guard let accept = request.field("accept"), accept.count > 3 else { return false }
         return AcceptedTypes(of: request).names("text/event-stream", before: "application/x-ndjson")
     }
 
-    /// How a stream begins; with HEAD it is all that there is.
+    /// Returns the response head of a stream, which is the whole response to a HEAD request.
     func streamHead(
         _ format: WatchFormat, revision: Revision, traits: RequestTraits, context: AnswerContext
     ) -> HTTP.Response {
@@ -37,8 +37,9 @@ extension NativeAPI {
         return head
     }
 
-    /// The refusal of a stream for browsers, which never try again after an error status: a stream that says
-    /// why and ends, so that they come back in a while. Nil for what would not get better by that.
+    /// Renders a temporary error as a short event stream. A browser's `EventSource` never retries after an
+    /// error status, but does reconnect after a stream ends. Returns nil for errors that a retry would not
+    /// fix.
     func streamOfRefusal(_ problem: Problem, _ context: AnswerContext?) -> HTTP.Response? {
         let status = problem.code.entry.status
         guard status >= 500 || status == 429 else { return nil }
@@ -52,7 +53,7 @@ extension NativeAPI {
         return response
     }
 
-    /// The last piece of a stream that ends for a reason.
+    /// Renders the error item that ends a stream.
     package func lastLine(_ problem: Problem, _ format: WatchFormat, context: AnswerContext) -> [UInt8] {
         line(problem, format, context: context)
     }

@@ -1,10 +1,10 @@
-// What has to be right with a request before its route matters: who sent it, to which host, and that nothing
-// in it asks for what would silently be left out.
+// Checks that precede route handling: the request's host and origin, and that it has no headers that would be
+// silently ignored.
 
 import HTTP
 import Primitives
 
-/// Which hosts this node answers for, and which web pages may use it.
+/// The allowed `Host` names and CORS origins.
 struct HostRules: Sendable {
     private let allowedHosts: [String]
     private let corsOrigins: [String]
@@ -22,13 +22,13 @@ struct HostRules: Sendable {
             settings.allowedHosts.map { $0.lowercased() } + ["localhost", Self.name(of: host.lowercased())]
     }
 
-    /// Refuses foreign hosts (against DNS rebinding, as in CVE-2018-1098) and requests by which another
-    /// site's page would change something; notes the origin if its pages may read the answer.
+    /// Rejects unknown hosts (against DNS rebinding, as in CVE-2018-1098) and cross-site state-changing
+    /// requests. Records the origin if it may read the response.
     func check(_ request: HTTP.Request, traits: inout RequestTraits) throws(Problem) {
         if !allowedHosts.isEmpty {
             let host = Self.name(of: String(decoding: request.authority, as: UTF8.self).lowercased())
             guard allowedHosts.contains(host) || Self.isAddress(host) else {
-                throw Problem(.misdirectedHost, "this node does not answer for \(readable(host.utf8))")
+                throw Problem(.misdirectedHost, "\(readable(host.utf8)) is not an allowed host on this node")
             }
         }
         if let origin = request.field("origin") {
@@ -54,14 +54,16 @@ struct HostRules: Sendable {
             if isListed(String(decoding: origin, as: UTF8.self)) { return }
         }
         guard corsOrigins.contains("*") else {
-            throw Problem(.originDenied, "pages of other or unknown sites may not change anything here")
+            throw Problem(
+                .originDenied, "state-changing requests from pages of other or unknown sites are not allowed")
         }
     }
 
     private func check(origin: ArraySlice<UInt8>, of request: HTTP.Request) throws(Problem) {
         let text = String(decoding: origin, as: UTF8.self)
         guard isListed(text) || isSame(text, as: request.authority) else {
-            throw Problem(.originDenied, "pages of \(readable(origin)) may not change anything here")
+            throw Problem(
+                .originDenied, "state-changing requests from pages of \(readable(origin)) are not allowed")
         }
     }
 
@@ -84,13 +86,13 @@ struct HostRules: Sendable {
             == String(decoding: authority, as: UTF8.self).lowercased()
     }
 
-    /// A host without its port.
+    /// Returns the host without its port.
     private static func name(of host: String) -> String {
         if host.hasPrefix("[") { return String(host.prefix { $0 != "]" }) + "]" }
         return String(host.prefix { $0 != ":" })
     }
 
-    /// Whether a host is an IP address, which no name service can be made to point elsewhere.
+    /// Whether a host is an IP address, which DNS rebinding cannot redirect.
     private static func isAddress(_ host: String) -> Bool {
         if host.hasPrefix("[") { return true }
         let parts = host.split(separator: ".", omittingEmptySubsequences: false)
@@ -99,7 +101,7 @@ struct HostRules: Sendable {
 }
 
 extension RequestTraits {
-    /// Reads how the answer is to be worded.
+    /// Reads the response preferences from the request's method and headers.
     mutating func read(from request: HTTP.Request) {
         if request.method == .head { flags.insert(.isHead) }
         guard let accept = request.field("accept"), accept.count > 3 else { return }
@@ -112,14 +114,14 @@ extension RequestTraits {
         readDestination(of: request)
     }
 
-    /// Notes whether a page's script has sent the request.
+    /// Records whether a script in a web page sent the request.
     mutating func readDestination(of request: HTTP.Request) {
         if request.field("sec-fetch-dest")?.elementsEqual("empty".utf8) == true { flags.insert(.isByScript) }
     }
 }
 
 extension NativeAPI {
-    /// Reads the parameters and refuses what would have to be ignored.
+    /// Parses the query parameters, and rejects anything that would otherwise be ignored.
     func accept(
         _ request: HTTP.Request, on route: RouteEntry, traits: inout RequestTraits
     ) throws(Problem) -> Parameters {
@@ -131,12 +133,12 @@ extension NativeAPI {
         if let coding = request.field("content-encoding"), !coding.elementsEqual("identity".utf8) {
             throw Problem(
                 .unsupportedMediaType,
-                "bodies are taken as they are, not in the content encoding \(readable(coding))")
+                "the content encoding \(readable(coding)) is not supported; send the body uncompressed")
         }
         return parameters
     }
 
-    /// Refuses headers that would have to be ignored.
+    /// Rejects headers that the route would otherwise ignore.
     private func refuseFields(of request: HTTP.Request, on route: RouteEntry) throws(Problem) {
         if request.countFields(named: "authorization") > 1 {
             throw Problem(.badRequest, "there is more than one Authorization header")
@@ -148,24 +150,25 @@ extension NativeAPI {
             .pauseNode, .slowDisk, .healFaults, .healFault:
             guard request.field("idempotency-key") == nil else {
                 throw Problem(
-                    .badRequest, "\(route.method.name) \(route.pattern) takes no Idempotency-Key"
+                    .badRequest, "\(route.method.name) \(route.pattern) does not support Idempotency-Key"
                 )
                 .with("header", .text("Idempotency-Key"))
             }
         default: break
         }
         if request.field("parley-fence") != nil, !route.parameters.contains(.fence) {
-            throw Problem(.badRequest, "\(route.method.name) \(route.pattern) takes no Parley-Fence")
+            throw Problem(.badRequest, "\(route.method.name) \(route.pattern) does not support Parley-Fence")
                 .with("header", .text("Parley-Fence"))
         }
         guard route.id != .putKey, route.id != .deleteKey else { return }
         for name in ["if-match", "if-none-match"] as [StaticString] where request.field(name) != nil {
             throw Problem(
-                .badRequest, "\(route.method.name) \(route.pattern) takes no condition, so no \(name)")
+                .badRequest,
+                "\(route.method.name) \(route.pattern) does not support the conditional header \(name)")
         }
     }
 
-    /// Reads `Prefer` (RFC 7240); what is not known there is ignored, as that document demands.
+    /// Parses `Prefer`. Unknown preferences are ignored, as RFC 7240 requires.
     private func read(
         _ prefer: ArraySlice<UInt8>, into parameters: inout Parameters, traits: inout RequestTraits
     ) {
@@ -180,8 +183,7 @@ extension NativeAPI {
         }
     }
 
-    /// Answers OPTIONS, also as the question of a browser before a request across origins (Fetch standard,
-    /// CORS preflight).
+    /// Responds to OPTIONS, including CORS preflight requests (Fetch standard).
     func options(_ allow: String, request: HTTP.Request, traits: RequestTraits) -> HTTP.Response {
         var response = HTTP.Response(status: 204)
         response.setField("Allow", allow)

@@ -1,10 +1,10 @@
 import HTTP
 
-/// What the `Accept` fields of a request say (RFC 9110, section 12.5.1).
+/// The media ranges in a request's `Accept` headers (RFC 9110, section 12.5.1).
 struct AcceptedTypes {
     private struct Wish {
         let type: String
-        /// In thousandths; zero: not at all.
+        /// The quality value in thousandths; zero means not acceptable.
         let weight: Int
     }
 
@@ -24,8 +24,8 @@ struct AcceptedTypes {
         }
     }
 
-    /// Whether a type is asked for by name, and wanted at least as much as one that is named later, or not at
-    /// all.
+    /// Whether `type` is listed explicitly and preferred to `other`. With equal weights, the one listed first
+    /// wins.
     func names(_ type: String, before other: String) -> Bool {
         guard let place = wishes.firstIndex(where: { $0.type == type }) else { return false }
         let weight = wishes[place].weight
@@ -40,7 +40,7 @@ struct AcceptedTypes {
         return (wishes.first { $0.type == family } ?? wishes.first { $0.type == "*/*" })?.weight ?? 0
     }
 
-    /// Reads a weight, as in `0.75`; what is none counts as the greatest.
+    /// Parses a quality value such as `0.75`. An invalid value counts as 1.
     private static func thousandths(_ text: Substring) -> Int {
         guard text.first == "0" else { return 1000 }
         let digits = text.dropFirst(2).prefix(3)

@@ -1,18 +1,18 @@
-// Reads the fields of an action from a request: from its path, its parameters, and its body.
+// Decoding of an action's fields from a request's path, query parameters and body.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-/// The names in a path, as in `/queues/{queue}/ack`.
+/// Returns the placeholder names in a route pattern such as `/queues/{queue}/ack`.
 private func captures(of pattern: String) -> [String] {
     pattern.split(separator: "/").filter { $0.hasPrefix("{") }.map { part in
         String(part.dropFirst().prefix { $0 != "}" && $0 != "." })
     }
 }
 
-/// Notes which parameters an action takes: the fields that stand neither in the path nor in the body.
+/// Collects an action's query parameters: the fields that are in neither the path nor the body.
 struct ParameterNames: Fields {
     private let captures: [String]
     private(set) var parameters: [Parameter] = []
@@ -23,28 +23,30 @@ struct ParameterNames: Fields {
         _ name: String, _: inout Value, _: Rule, _: String
     ) {
         guard !captures.contains(name), Value.shape != .bytes else { return }
-        guard let parameter = Parameter.byName[name] else { preconditionFailure("\(name) is no parameter") }
+        guard let parameter = Parameter.byName[name] else {
+            preconditionFailure("\(name) is not a parameter")
+        }
         parameters.append(parameter)
     }
 
-    /// Another one, which is no field.
+    /// Adds a parameter that is not a field of the action.
     mutating func add(_ parameter: Parameter) {
         if !parameters.contains(parameter) { parameters.append(parameter) }
     }
 
-    func list(_ name: String, _: inout [some Fielded]) { preconditionFailure("\(name) is no parameter") }
+    func list(_ name: String, _: inout [some Fielded]) { preconditionFailure("\(name) is not a parameter") }
     func hidden(_: inout some Coded) {}
     func check(_: Bool, _: String, _: String) {}
 }
 
-/// Fills in fields with what a request says.
+/// Decodes an action's fields from a request.
 struct AskedFields: Fields {
     typealias Failure = Problem
 
     private let api: NativeAPI
     private let asked: Asked
     private let captures: [String]
-    /// The members of the body, each with a reader that stands before its value; nil if the body is no JSON.
+    /// The body's members, each with a reader positioned at its value; nil if the route has no JSON body.
     private var members: [(name: String, reader: JSONReader)]?
     private var known: [String] = []
 
@@ -82,7 +84,7 @@ struct AskedFields: Fields {
         }
         guard let shown = try read(parameter, Value.shape, rule), let read = Value(shown) else {
             let what = Value.words.isEmpty ? about : "one of " + Value.words.joined(separator: ", ")
-            throw asked.parameters.bad(parameter, said, "is \(what)")
+            throw asked.parameters.bad(parameter, said, "must be \(what)")
         }
         if rule.kind == .lease, !rule.allows(shown) {
             throw NativeAPI.problem(CoordinationRefusal.leaseNotFound(readable(said)))
@@ -93,7 +95,9 @@ struct AskedFields: Fields {
         value = read
     }
 
-    func list(_ name: String, _: inout [some Fielded]) { preconditionFailure("\(name) can't be asked for") }
+    func list(_ name: String, _: inout [some Fielded]) {
+        preconditionFailure("\(name) cannot be set in a request")
+    }
 
     func hidden(_: inout some Coded) {}
 
@@ -101,19 +105,19 @@ struct AskedFields: Fields {
         guard holds else { throw Problem.invalid(name, reason) }
     }
 
-    /// Refuses members of the body that are no fields.
+    /// Rejects body members that are not fields of the action.
     func finish() throws(Problem) {
         for member in members ?? [] where !known.contains(member.name) {
             throw Problem.unknownMember(member.name, among: known)
         }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private func take<Value: FieldValue>(
         _ shown: Shown, as value: inout Value, _ name: String
     ) throws(Problem) {
-        guard let read = Value(shown) else { throw Problem(.badRequest, "the path has no such \(name)") }
+        guard let read = Value(shown) else { throw Problem(.badRequest, "the path has an invalid \(name)") }
         value = read
     }
 
@@ -123,12 +127,13 @@ struct AskedFields: Fields {
         let body = asked.request.body
         if case .bytes(let range) = rule.kind, body.count > range.upperBound {
             throw Problem(
-                .contentTooLarge, "\(about) has up to \(range.upperBound) bytes, this one has \(body.count)")
+                .contentTooLarge,
+                "\(about) must be at most \(range.upperBound) bytes; this one has \(body.count)")
         }
         try take(.bytes(body), as: &value, name)
     }
 
-    /// What a parameter says, as a value of this shape; nil if it can't be.
+    /// Parses a parameter as a value of this shape; nil if that is not possible.
     private func read(_ parameter: Parameter, _ shape: Shape, _ rule: Rule) throws(Problem) -> Shown? {
         let parameters = asked.parameters
         switch (shape, rule.kind) {
@@ -158,7 +163,8 @@ struct AskedFields: Fields {
         do {
             let shown = try Self.read(&reader, Value.shape, orNothing: Value(.nothing) != nil)
             guard let read = Value(shown), rule.allows(shown) else {
-                let words = Value.words.isEmpty ? rule.words : "is \(Value.words.joined(separator: " or "))"
+                let words =
+                    Value.words.isEmpty ? rule.words : "must be \(Value.words.joined(separator: " or "))"
                 throw Problem.invalid(name, words)
             }
             value = read
@@ -182,21 +188,21 @@ struct AskedFields: Fields {
 }
 
 extension Rule {
-    /// What it demands, to go on after a field's name.
+    /// The rule as an error message that follows a field's name.
     fileprivate var words: String {
         switch kind {
-        case .any: "is of another kind"
-        case .number(let range), .span(let range): "is from \(range.lowerBound) to \(range.upperBound)"
-        case .bytes(let range): "has \(range.lowerBound) to \(range.upperBound) bytes"
-        case .lease: "is the id of a lease"
-        case .name: "has 1 to \(Store.Limits.nameBytes) bytes and no control characters"
+        case .any: "has the wrong type"
+        case .number(let range), .span(let range): "must be from \(range.lowerBound) to \(range.upperBound)"
+        case .bytes(let range): "must be \(range.lowerBound) to \(range.upperBound) bytes"
+        case .lease: "must be a lease id"
+        case .name: "must be 1 to \(Store.Limits.nameBytes) bytes without control characters"
         }
     }
 }
 
-// MARK: - Answers
+// MARK: - Responses
 
-/// Writes fields as members of a JSON object; what there is nothing of is left out.
+/// Encodes fields as members of a JSON object, omitting absent values.
 private struct ShownFields: Fields {
     var json: JSONWriter
 
@@ -217,24 +223,24 @@ private struct ShownFields: Fields {
 }
 
 extension JSONWriter {
-    /// The fields of a thing as members of the object that is open.
+    /// Writes a value's fields into the current object.
     mutating func fields(_ thing: some Fielded) {
         var thing = thing
         var shown = ShownFields(json: JSONWriter(capacity: 0))
-        // Not copied: two that hold the same bytes would be.
+        // Swap rather than copy: a shared buffer would trigger copy-on-write.
         swap(&shown.json, &self)
         thing.fields(&shown)
         swap(&shown.json, &self)
     }
 
-    /// A thing as an element.
+    /// Writes a value as a JSON object.
     mutating func object(_ thing: some Fielded) {
         beginObject()
         fields(thing)
         endObject()
     }
 
-    /// Things as a member.
+    /// Writes values as an array member.
     mutating func list(_ name: String, _ things: [some Fielded]) {
         self.name(name)
         beginArray()

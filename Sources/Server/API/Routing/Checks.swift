@@ -1,34 +1,34 @@
-// What many requests are held to: names, keys and the type of a body.
+// Validation shared by many routes: names, keys and the body's content type.
 
 import HTTP
 import Store
 
 extension NativeAPI {
-    /// A capture as the name of a thing.
+    /// Returns a path capture as a validated resource name.
     func thing(_ kind: String, _ asked: Asked, isSecond: Bool = false) throws(Problem) -> String {
-        let what = "name of a \(kind)"
+        let what = "\(kind) name"
         let name = try isSecond ? asked.secondName(what) : asked.name(what)
         guard Store.Limits.isName(name) else {
-            throw Problem(.badRequest, "the name of a \(kind) has 1 to \(Store.Limits.nameBytes) bytes")
+            throw Problem(.badRequest, "the \(kind) name must be 1 to \(Store.Limits.nameBytes) bytes")
         }
         return name
     }
 
-    /// A key within its limits.
+    /// Returns `key` after validating its length.
     func checked(key: [UInt8]) throws(Problem) -> [UInt8] {
         guard !key.isEmpty else { throw Problem(.badKey, "the key is empty") }
         guard key.count <= settings.limits.keyBytes else {
             throw Problem(
-                .badKey, "a key has up to \(settings.limits.keyBytes) bytes, this one has \(key.count)")
+                .badKey, "a key must be at most \(settings.limits.keyBytes) bytes; this one has \(key.count)")
         }
         return key
     }
 
-    /// Refuses bodies that can't be JSON in UTF-8. A missing type and curl's default one are taken, because
-    /// the origin check, not the type, keeps other sites' pages out.
+    /// Rejects content types that cannot be UTF-8 JSON. A missing type and curl's default are accepted,
+    /// because cross-site requests are blocked by the origin check rather than by the type.
     func expectJSON(_ request: HTTP.Request) throws(Problem) {
         guard let field = request.field("content-type") else { return }
-        // As almost everybody says it.
+        // Fast path for the most common value.
         if field.elementsEqual("application/json".utf8) { return }
         let type = String(decoding: field, as: UTF8.self).lowercased()
         let parts = type.split(separator: ";").map { $0.filter { $0 != " " && $0 != "\"" } }
@@ -36,7 +36,7 @@ extension NativeAPI {
         let isText = ["text/plain", "application/x-www-form-urlencoded", "application/json"].contains(
             parts.first)
         guard isText || parts.first?.hasSuffix("+json") ?? false, charset ?? "utf-8" == "utf-8" else {
-            throw Problem(.unsupportedMediaType, "the body has to be JSON in UTF-8: with curl use --json")
+            throw Problem(.unsupportedMediaType, "the body must be UTF-8 JSON; with curl use --json")
         }
     }
 }

@@ -1,5 +1,5 @@
-// Opaque page tokens (AIP-158). A token holds the revision that all pages of a list are read at, the place to
-// go on from, and a fingerprint of the list, so that it can't be used for another one.
+// Opaque page tokens (AIP-158). A token contains the revision at which all pages are read, the position to
+// resume from, and a fingerprint of the query, so that it cannot be used with a different one.
 
 import HTTP
 import Primitives
@@ -8,21 +8,21 @@ import Store
 /// Where the next page of a list begins.
 struct CursorPosition: Sendable, Equatable {
     enum Place: Sendable, Equatable {
-        /// After this key, in the order of the keys.
+        /// After this key, in key order.
         case key([UInt8])
-        /// After so many entries, in any other order.
+        /// After this many entries, in any other order.
         case offset(Int)
         /// After this revision of a key's history.
         case history(Revision)
-        /// After this key, in what is different from a revision.
+        /// After this key, in a diff that starts at the given revision.
         case difference(from: Revision, after: [UInt8])
     }
 
-    /// The revision of the first page; 0 for a history without an end, which only grows.
+    /// The revision of the first page; 0 for an open-ended history, which is append-only.
     let revision: Revision
     let place: Place
 
-    /// Whether this place can stand in such a list.
+    /// Whether this kind of position is valid for the query's sort order.
     func fits(_ query: RangeQuery) -> Bool {
         switch place {
         case .key: query.sort == .key
@@ -35,7 +35,7 @@ struct CursorPosition: Sendable, Equatable {
 extension CursorPosition {
     private static let version: UInt8 = 1
 
-    /// Reads a token that was made for the list with this fingerprint; nil for anything else.
+    /// Parses a token; returns nil if it is invalid or was issued for a different fingerprint.
     init?(_ token: [UInt8], of fingerprint: UInt64) {
         var text: [UInt8] = token.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 }
         text = text.map { $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
@@ -57,7 +57,7 @@ extension CursorPosition {
         } catch { return nil }
     }
 
-    /// The token, in the URL-safe alphabet of base 64 without padding (RFC 4648, section 5).
+    /// Returns the token in unpadded URL-safe Base64 (RFC 4648, section 5).
     func token(for fingerprint: UInt64) -> String {
         var writer = ByteWriter(capacity: 32)
         writer.byte(Self.version)
@@ -93,7 +93,7 @@ extension CursorPosition {
 }
 
 extension RangeQuery {
-    /// Equal for pages of one list.
+    /// A hash that is the same for all pages of one listing.
     var fingerprint: UInt64 {
         var writer = ByteWriter()
         writer.sized(range.start)
@@ -108,12 +108,12 @@ extension RangeQuery {
     }
 }
 
-/// What the link to the next page is made of: the request's own path and query, with another cursor.
+/// Builds the link to the next page from the request's path and query and a new cursor.
 struct PageLink: Sendable {
     private let path: [UInt8]
     private let query: [UInt8]
 
-    /// Parameters that the cursor stands for.
+    /// The parameters that the cursor replaces.
     private static let replaced = ["cursor=", "rev=", "at=", "from=", "to="]
 
     init(_ request: HTTP.Request) {
@@ -121,14 +121,14 @@ struct PageLink: Sendable {
         query = request.query
     }
 
-    /// The value of a `Link` header (RFC 8288) that leads to the page that `cursor` stands for.
+    /// Returns the `Link` header value (RFC 8288) for the page at `cursor`.
     func next(_ cursor: String) -> String {
         let kept = query.split(separator: UInt8(ascii: "&")).filter { part in
             !Self.replaced.contains { part.starts(with: $0.utf8) }
         }
         var target = path + [UInt8(ascii: "?")]
         for part in kept { target += part + [UInt8(ascii: "&")] }
-        // Brackets of the path or query would end the link too early.
+        // Angle brackets in the path or query would end the link early.
         let link = String(decoding: target, as: UTF8.self).replacing("<", with: "%3C").replacing(
             ">", with: "%3E")
         return "<\(link)cursor=\(cursor)>; rel=\"next\""

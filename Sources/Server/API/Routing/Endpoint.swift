@@ -1,5 +1,5 @@
-// Lines of the route table that say everything about their requests: the parameters, what is done and how
-// that is told follow from the action or the thing that they name.
+// Declarative route definitions. The parameters, the operation and the response are derived from the action
+// or resource type.
 
 import HTTP
 import JSON
@@ -7,31 +7,31 @@ import Primitives
 import Store
 
 extension RouteEntry {
-    /// How a request to such a line is understood.
+    /// Converts a request for this route to a plan.
     typealias Planning = @Sendable (NativeAPI, Asked) throws(Problem) -> Plan
 
-    /// Where an action's fields stand, besides those in the path.
+    /// The source of an action's fields, apart from those in the path.
     enum Source { case parameters, json }
 
-    /// What came of a request for an action, and what was asked.
+    /// An action together with its output.
     struct Reply<A: Action> {
         let action: A
         let given: A.Given
-        /// Whether the request accepts JSON by name.
+        /// Whether the `Accept` header lists JSON explicitly.
         let wantsJSON: Bool
     }
 
-    /// How an outcome is worded.
+    /// The response to render for an action's output.
     enum Telling {
-        /// With this status and these members.
+        /// A JSON object with this status and these members.
         case json(Int, (inout JSONWriter) -> Void)
         case problem(Problem)
         case raw(HTTP.Response)
 
         static func json(_ members: @escaping (inout JSONWriter) -> Void) -> Telling { .json(200, members) }
 
-        /// The fields of what came of an action, and perhaps more: 201 if it was made, 204 if there is
-        /// nothing.
+        /// Renders the output's fields and any extra ones. The status is 201 if a resource was created, and
+        /// 204 if the output is empty.
         static func fields(
             _ given: some ActionResult & Fielded, _ more: @escaping (inout JSONWriter) -> Void = { _ in }
         ) -> Telling {
@@ -43,7 +43,7 @@ extension RouteEntry {
         }
     }
 
-    /// A request that carries out an action, and answers with the fields of what came of it.
+    /// Defines a route that applies an action and responds with the fields of its output.
     static func write<A: AuthorizedAction>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ action: A.Type,
         from source: Source = .parameters
@@ -62,7 +62,7 @@ extension RouteEntry {
             told: told)
     }
 
-    /// A request that carries out an action.
+    /// Defines a route that applies an action and renders its output with a closure.
     static func write<A: Action>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand, _: A.Type,
         from source: Source = .parameters,
@@ -89,7 +89,7 @@ extension RouteEntry {
         return entry
     }
 
-    /// A request that carries out an action, which `read` makes of it.
+    /// Defines a route that applies the action that `read` parses from the request.
     static func write<A: Action>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand,
         told: @escaping @Sendable (Reply<A>) -> Telling,
@@ -118,13 +118,14 @@ extension RouteEntry {
             form.repeats = RepeatPlan(row: row, wait: wait, nothing: .done(nothing))
         }
         var plan = try api.write(.operation(.act(action)), .act(form), asked)
-        // What was handed out is not left out: nobody else gets it.
+        // Ignore `return=minimal`: no other client gets the items that were handed out, so the body must
+        // include them.
         if A.nothing != nil { plan.traits.flags.remove(.minimal) }
         return mayHold ? try api.heldIfAsked(plan, asked) : plan
     }
 
-    /// A request that looks at the state: `look` reads its parameters and says how the answer is made. It may
-    /// be held back until something changes if it takes `wait`.
+    /// Defines a read route. `makeQuery` parses the parameters and returns the query. A route that accepts
+    /// `wait` is a long poll.
     static func read(
         _ name: String, _ pattern: String, _ demand: Demand, _ parameters: [Parameter] = [],
         _ look: @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> Question
@@ -140,7 +141,7 @@ extension RouteEntry {
         }
     }
 
-    /// A page of things in the order of their names.
+    /// Defines a route that lists resources by name, a page at a time.
     static func list<Thing>(
         _ name: String, _ pattern: String, _ demand: Demand, named: @escaping @Sendable (Thing) -> String,
         write: @escaping @Sendable (Thing, inout JSONWriter) -> Void,
@@ -166,13 +167,13 @@ extension RouteEntry {
     }
 }
 
-/// A question that says itself how its answer is made.
+/// A read that carries its own rendering closure.
 public struct Question: Sendable {
-    /// The row whose change ends a wait; nil: any change of a key may.
+    /// The row whose change ends a wait; if nil, any key change may end it.
     var awaitedRow: RowKey?
     let answer: @Sendable (NativeAPI, borrowing Keyspace, RequestTraits, AnswerContext, Bool) -> ReadAnswer
 
-    /// With a response of its own, at once.
+    /// Creates a query that builds its own response and never waits.
     static func response(
         _ answer:
             @escaping @Sendable (NativeAPI, borrowing Keyspace, RequestTraits, AnswerContext) ->
@@ -181,7 +182,7 @@ public struct Question: Sendable {
         Question { api, keyspace, traits, context, _ in .answer(answer(api, keyspace, traits, context)) }
     }
 
-    /// With what is found; it may be nothing yet if the last argument says that the request may wait.
+    /// Creates a query from a keyspace lookup. The lookup may return `.wait` if its second argument is true.
     static func found(
         _ look: @escaping @Sendable (Keyspace, Bool) -> Finding
     ) -> Question {
@@ -204,20 +205,20 @@ public struct Question: Sendable {
     }
 }
 
-/// What a look at the state gave.
+/// The result of a keyspace lookup.
 enum Finding {
     case wait
     case refused(CoordinationRefusal)
     case problem(Problem)
-    /// These members.
+    /// A JSON object with these members.
     case json((inout JSONWriter) -> Void)
 }
 
-/// How the outcome of an action is told.
+/// Renders the outcome of an action.
 struct ActionForm: Sendable {
-    /// Nil if it is that of another action.
+    /// Returns nil if the result belongs to a different action.
     let answer: @Sendable (NativeAPI, any ActionResult, WritePlan, AnswerContext) -> HTTP.Response?
-    /// Whether the action is to be tried again while it gives nothing.
+    /// If set, the action is retried while its result is empty.
     var repeats: RepeatPlan?
     /// The `wait` parameter of a membership change.
     var membershipWait: Instant.Span?

@@ -3,14 +3,14 @@
 import HTTP
 public import Primitives
 
-/// What an `If-Match` or `If-None-Match` header names.
+/// The value of an `If-Match` or `If-None-Match` header.
 public enum EntityTags: Sendable, Equatable {
-    /// `*`: whatever is there.
+    /// `*`, which matches any existing key.
     case any
-    /// Revisions. Tags that no key of ours can ever have are left out of the list.
+    /// A list of revisions. Tags that no key can have are dropped.
     case revisions([Revision])
 
-    /// Whether a key at this revision (nil: absent) is among them.
+    /// Whether a key at `revision` matches. Nil means that the key is absent.
     func contains(_ revision: Revision?) -> Bool {
         guard let revision else { return false }
         switch self {
@@ -19,7 +19,7 @@ public enum EntityTags: Sendable, Equatable {
         }
     }
 
-    /// Reads all lines of one header; nil if there is none. Refuses what is not `*` or a list of tags.
+    /// Parses all lines of the header; nil if it is absent. Rejects anything but `*` or a list of tags.
     static func read(_ name: StaticString, of request: HTTP.Request) throws(Problem) -> EntityTags? {
         guard let first = request.field(name) else { return nil }
         let values = request.fields(named: name)
@@ -32,17 +32,17 @@ public enum EntityTags: Sendable, Equatable {
                 guard let tag = tag(&rest) else {
                     throw Problem(
                         .badRequest,
-                        "\(name) takes * or quoted revisions, as in \"42\", not \(readable(value))")
+                        "\(name) must be * or quoted revisions such as \"42\", not \(readable(value))")
                 }
-                // Proxies that compress make tags weak. Who asks for what is new compares them weakly, who
-                // changes something must not (RFC 9110, section 13.1).
+                // Compressing proxies make tags weak. `If-None-Match` uses weak comparison, but `If-Match`
+                // must not (RFC 9110, section 13.1).
                 if let revision = tag.revision, !tag.isWeak || comparesWeakly { revisions.append(revision) }
             } while !rest.isEmpty
         }
         return .revisions(revisions)
     }
 
-    /// Takes one tag and the comma after it off the front of a list.
+    /// Removes one tag and the following comma from the front of the list.
     private static func tag(_ rest: inout ArraySlice<UInt8>) -> (revision: Revision?, isWeak: Bool)? {
         let isWeak = rest.starts(with: [UInt8(ascii: "W"), UInt8(ascii: "/")])
         if isWeak { rest = rest.dropFirst(2) }

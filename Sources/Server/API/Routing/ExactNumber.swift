@@ -1,19 +1,19 @@
-// Numbers as JSON writes them, calculated with exactly: doubles would round sums of long integers, and of
-// fractions nearly always.
+// Exact decimal arithmetic on JSON numbers. Doubles would round sums of large integers and of most fractions.
 
 /// A decimal number: its digits times a power of ten.
 struct ExactNumber: Equatable, Comparable {
-    /// Every digit stands for a power of ten from -400 to 399. That holds all doubles, written as shortly as
-    /// they are or with 50 digits more.
+    /// Digits may represent powers of ten from -400 to 399. That covers every double in its shortest form,
+    /// with 50 digits to spare.
     static let reach = 400
 
     let isNegative: Bool
-    /// The highest first, without zeros at either end: so equal numbers have equal ones. Zero has none.
+    /// The digits, most significant first, without leading or trailing zeros, so that equal numbers have
+    /// equal digits. Empty for zero.
     let digits: [UInt8]
-    /// The power of ten that the last digit counts.
+    /// The power of ten of the last digit.
     let exponent: Int
 
-    /// Reads a number that was found to be JSON; nil if it reaches further than that.
+    /// Parses a valid JSON number; returns nil if it is out of range.
     init?(json text: some Collection<UInt8>) {
         var (digits, exponent): ([UInt8], Int) = ([], 0)
         var isFraction = false
@@ -50,7 +50,7 @@ struct ExactNumber: Equatable, Comparable {
         return a.isNegative ? b.isSmaller(than: a) : a.isSmaller(than: b)
     }
 
-    /// Compares without the signs.
+    /// Compares magnitudes.
     private func isSmaller(than other: Self) -> Bool {
         guard !digits.isEmpty, !other.digits.isEmpty else { return digits.count < other.digits.count }
         let (top, otherTop) = (exponent + digits.count, other.exponent + other.digits.count)
@@ -60,8 +60,8 @@ struct ExactNumber: Equatable, Comparable {
 
 /// A sum of many numbers, without rounding.
 struct ExactSum {
-    /// What was added for each power of ten, the lowest first, not carried yet. A few more than a number can
-    /// reach have room for the sum of all parts that a job may have.
+    /// The uncarried digit sum for each power of ten, lowest first. The extra columns hold the carry from the
+    /// maximum number of job parts.
     private var places = [Int](repeating: 0, count: 2 * ExactNumber.reach + 8)
 
     mutating func add(_ number: ExactNumber) {
@@ -87,7 +87,7 @@ struct ExactSum {
         return text
     }
 
-    /// The digits of the sum times 1 or -1; nil if that is negative.
+    /// Returns the digits of the sum multiplied by `sign` (1 or -1); nil if that is negative.
     private func carried(_ sign: Int) -> [Int]? {
         var (digits, carry) = (places, 0)
         for place in digits.indices {

@@ -1,13 +1,13 @@
-// Instants in requests.
+// Parsing of timestamps in requests.
 
 package import Primitives
 
-/// Reads an instant as RFC 3339 has it: `2026-11-22T10:00:00Z`, `2026-11-22T11:00:00.25+01:00`. Nil for
-/// anything else, also for a date that does not exist.
+/// Parses an RFC 3339 timestamp such as `2026-11-22T10:00:00Z` or `2026-11-22T11:00:00.25+01:00`. Returns nil
+/// for anything else, including dates that do not exist.
 ///
-/// Digits beyond milliseconds are dropped, which changes no comparison with times in milliseconds. A leap
-/// second is the last millisecond before it. A space may stand for the plus sign, which a query turns into
-/// one unless it is encoded.
+/// Digits beyond milliseconds are dropped, which does not affect comparisons with millisecond times. A leap
+/// second maps to the millisecond before it. A space is accepted for the plus sign, because an unencoded plus
+/// in a query decodes to a space.
 package func parseInstant(_ text: [UInt8]) -> WallTime? {
     var reader = InstantReader(text)
     guard let year = reader.number(4), reader.take("-"), let month = reader.number(2), reader.take("-"),
@@ -27,7 +27,7 @@ private func daysOf(_ month: Int, _ year: Int) -> Int {
     return [31, isLeap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month - 1]
 }
 
-/// Days since 1970 after Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
+/// Returns the days since 1970, following Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
 private func days(_ year: Int, _ month: Int, _ day: Int) -> Int {
     // The year 0 begins before the era that the algorithm counts from.
     let shifted = (month <= 2 ? year - 1 : year) + 400
@@ -45,7 +45,7 @@ private struct InstantReader {
 
     var isAtEnd: Bool { place == text.count }
 
-    /// Passes over one of these characters.
+    /// Consumes the next character if it is one of these.
     mutating func take(_ wanted: String) -> Bool {
         guard place < text.count, wanted.utf8.contains(text[place]) else { return false }
         place += 1
@@ -67,7 +67,7 @@ private struct InstantReader {
         return number
     }
 
-    /// A fraction of a second, 0 if there is none; nil for a point without digits.
+    /// Parses the fraction of a second. Returns 0 if there is none, and nil for a point without digits.
     mutating func milliseconds() -> Int? {
         guard take(".") else { return 0 }
         guard var sum = digit().map({ $0 * 100 }) else { return nil }
@@ -79,7 +79,7 @@ private struct InstantReader {
         return sum
     }
 
-    /// How many minutes the clock is ahead of UTC.
+    /// Parses the UTC offset, in minutes.
     mutating func offset() -> Int? {
         if take("Zz") { return 0 }
         let isBehind = take("-")
@@ -91,29 +91,29 @@ private struct InstantReader {
 }
 
 extension Parameters {
-    private static let form = "an RFC 3339 instant such as 2026-11-22T10:00:00Z"
+    private static let form = "an RFC 3339 timestamp such as 2026-11-22T10:00:00Z"
 
-    /// An instant.
+    /// Parses the parameter as a timestamp.
     func instant(_ name: Parameter) throws(Problem) -> WallTime? {
         guard let value = self[name] else { return nil }
-        guard let instant = parseInstant(value) else { throw bad(name, value, "is \(Self.form)") }
+        guard let instant = parseInstant(value) else { throw bad(name, value, "must be \(Self.form)") }
         return instant
     }
 
-    /// A revision or an instant.
+    /// Parses the parameter as a revision or a timestamp.
     func moment(_ name: Parameter) throws(Problem) -> Moment? {
         guard let value = self[name] else { return nil }
         if let number = decimal(value), number > 0 { return .revision(Revision(number)) }
         guard let instant = parseInstant(value) else {
-            throw bad(name, value, "is a revision or \(Self.form)")
+            throw bad(name, value, "must be a revision or \(Self.form)")
         }
         return .instant(instant)
     }
 }
 
-/// A point of the store's history.
+/// A point in the store's history.
 enum Moment: Sendable, Equatable {
     case revision(Revision)
-    /// The last revision whose commit time is not after this.
+    /// The last revision committed at or before this time.
     case instant(WallTime)
 }

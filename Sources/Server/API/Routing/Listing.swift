@@ -1,4 +1,4 @@
-// One page of a list: which rows, and where the next page begins.
+// Selects the rows of one page of a key listing, and the start of the next page.
 
 import Primitives
 import Store
@@ -22,7 +22,7 @@ struct Listing {
         truncate(to: limits.pageBytes, query)
     }
 
-    /// Leaves the rows beyond so many bytes to the next page.
+    /// Moves the rows that exceed `bytes` to the next page.
     private mutating func truncate(to bytes: Int, _ query: RangeQuery) {
         let kept = rows.prefix(bytes: bytes) { $0.responseBytes(withValue: query.content == .items) }
         guard kept.count < rows.count, let last = kept.last?.key else { return }
@@ -79,7 +79,7 @@ struct Listing {
         if more, let last = rows.last { next = .key(last.key) }
     }
 
-    /// Another order than that of the keys needs the whole range at once, so its size is bounded.
+    /// Sorting by anything but the key needs the whole range in memory, so the range's size is limited.
     private mutating func sort(
         _ query: RangeQuery, limit: Int, most: Int, keyspace: borrowing Keyspace
     ) throws(Problem) {
@@ -106,7 +106,7 @@ struct Listing {
         if start + rows.count < sorted.count { next = .offset(start + rows.count) }
     }
 
-    /// Sorts what comes in the order of the keys; equal ones stay in it.
+    /// Sorts rows that are in key order. The sort is stable.
     private static func sorted(_ rows: [Row], by sort: RangeQuery.Sort, descending: Bool) -> [Row] {
         func ordered<Value>(_ value: (Row) -> Value, _ less: (Value, Value) -> Bool) -> [Row] {
             let keyed = rows.enumerated().map { (place: $0.offset, value: value($0.element)) }
@@ -128,7 +128,7 @@ struct Listing {
 }
 
 extension CursorPosition {
-    /// The key to go on after, if the list is in the order of the keys.
+    /// The key to resume after, if the listing is in key order.
     var key: [UInt8]? {
         guard case .key(let key) = place else { return nil }
         return key
@@ -136,7 +136,7 @@ extension CursorPosition {
 }
 
 extension Result where Failure == ReadError {
-    /// The value, or the problem that a read came to.
+    /// Returns the value, or throws the read error as a problem.
     func orProblem() throws(Problem) -> Success {
         switch self {
         case .success(let value): return value

@@ -1,4 +1,4 @@
-// What long polls wait for, so that a change wakes only the requests that it concerns.
+// The rows that long polls wait for, so that a change wakes only the affected requests.
 
 public import Primitives
 public import Store
@@ -27,7 +27,7 @@ extension ReadPlan {
 }
 
 extension WritePlan {
-    /// The rows whose change makes a retry worthwhile: for a claim of tasks, one for each of its kinds.
+    /// The rows whose change makes a retry worthwhile. A task claim has one for each of its kinds.
     public var awaitedRows: [RowKey] {
         if case .task(let form) = form, let kinds = form.claim?.kinds, kinds.count > 1 {
             return Set(kinds).sorted().map { RowKey(.taskLane, $0) }
@@ -37,7 +37,7 @@ extension WritePlan {
 }
 
 extension Question {
-    /// The same question, asked again only when this row changes.
+    /// Returns the same query, re-evaluated only when `row` changes.
     func awaiting(_ row: RowKey) -> Question {
         var question = self
         question.awaitedRow = row

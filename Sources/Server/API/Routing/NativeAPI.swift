@@ -1,12 +1,12 @@
-// From an HTTP request to a plan. The general way asks the router; the two requests that make up nearly all
-// of a node's work, PUT and GET of one key, take a shorter one that leads to the same functions.
+// Converts HTTP requests to plans. Most go through the router. Single-key requests, which are almost all of a
+// node's load, take a fast path to the same functions.
 
 public import HTTP
 public import Primitives
 
-/// The native HTTP interface: requests to plans, outcomes to responses, without sockets or threads.
+/// The HTTP API. It converts requests to plans and outcomes to responses, without doing any I/O.
 public struct NativeAPI: Sendable {
-    /// What the node's owner decided.
+    /// The API's configuration.
     public struct Settings: Sendable {
         /// This node's name.
         public var nodeName: String
@@ -18,17 +18,17 @@ public struct NativeAPI: Sendable {
         public var version: String
         /// Origins of web pages that may use the API, as in `https://ops.example`; `*` allows all.
         public var corsOrigins: [String] = []
-        /// Host names (without port) that requests may name; empty: any. IP addresses, `localhost` and the
+        /// The allowed `Host` names, without ports; empty allows any. IP addresses, `localhost` and the
         /// advertised host are always allowed.
         public var allowedHosts: [String] = []
-        /// The names of the nodes, which no participant may have.
+        /// The names of the nodes, which participants may not use.
         public var memberNames: [String] = []
-        /// What the node runs, for `GET /spec`.
+        /// The algorithms that the node runs, for `GET /spec`.
         public var algorithms: [AlgorithmSpecification] = []
-        /// Sizes and times.
+        /// The size and time limits.
         public var limits = Limits()
 
-        /// Makes settings with the defaults.
+        /// Creates settings with default values.
         public init(nodeName: String, advertisedURL: String, clusterName: String, version: String) {
             self.nodeName = nodeName
             self.advertisedURL = advertisedURL
@@ -37,51 +37,51 @@ public struct NativeAPI: Sendable {
         }
     }
 
-    /// Sizes and times that the interface holds requests to.
+    /// The size and time limits for requests.
     public struct Limits: Sendable {
         /// The longest key, in bytes.
         public var keyBytes = 4096
         /// The longest value, in bytes.
         public var valueBytes = 3 << 19
-        /// How many puts one command of an import has.
+        /// The maximum number of puts in one import command.
         public var batchCount = 128
-        /// How many bytes of keys and values one command of an import has, unless a single put has more.
+        /// The maximum size of the keys and values in one import command, unless a single put is larger.
         public var batchBytes = 1 << 20
-        /// How long a client waits for an answer unless it says otherwise.
+        /// The default request timeout.
         public var timeout = Instant.Span.seconds(5)
-        /// The longest that a client may wait for an answer.
+        /// The maximum request timeout.
         public var maximumTimeout = Instant.Span.seconds(60)
-        /// The longest that an answer may be held back until something changes.
+        /// The maximum wait of a long poll.
         public var maximumWait = Instant.Span.seconds(600)
-        /// The longest that a stream goes on that is to end after a time.
+        /// The maximum `wait` of a stream.
         public var maximumStream = Instant.Span.seconds(86_400)
-        /// The longest that a lock stays closed after its holder's lease has expired.
+        /// The maximum lock delay, during which a lock is unavailable after its holder's lease expires.
         public var maximumLockDelay = Instant.Span.seconds(60)
-        /// The longest that a request may wait for a lock, an office or permits.
+        /// The maximum wait for a lock, leadership or permits.
         public var maximumClaimWait = Instant.Span.seconds(86_400)
-        /// The entries of a page unless the client says otherwise.
+        /// The default page size.
         public var pageCount = 100
-        /// The most entries of a page.
+        /// The maximum page size.
         public var maximumPageCount = 10_000
-        /// A page ends early when its keys and values reach so many bytes, because it is built in memory.
+        /// A page ends early when its keys and values reach this size, because it is built in memory.
         public var pageBytes = Int.max
-        /// The most keys that a list may be sorted over in another order than that of the keys.
+        /// The maximum number of keys in a listing that is sorted by anything but the key.
         public var sortedCount = 100_000
-        /// Lists that show more bytes are made where nobody has to wait for it.
+        /// Listings with more bytes than this are rendered off the event loop.
         public var promptBytes = 512 << 10
-        /// Lists for which more keys are looked at, too.
+        /// Listings that scan more keys than this are rendered off the event loop.
         public var promptKeys = 10_000
         /// The longest body of a message between nodes, in bytes.
         public var messageBytes = 64 << 10
-        /// How many messages one request may send.
+        /// The maximum number of messages in one request.
         public var messageCount = 1_000
-        /// The memory that checking an imported password hash may take, in bytes.
+        /// The maximum memory for verifying an imported password hash, in bytes.
         public var passwordHashBytes = Int.max
-        /// The limits of a Parley node.
+        /// Creates the default limits.
         public init() {}
     }
 
-    /// What an interface goes by. It is copied for each request, several times, so it is one object.
+    /// The API's immutable state. It is boxed because the API value is copied several times per request.
     private final class Rules: Sendable {
         let settings: Settings
         let hosts: HostRules
@@ -94,11 +94,11 @@ public struct NativeAPI: Sendable {
 
     private var rules: Rules
 
-    /// What the node's owner decided.
+    /// The API's configuration.
     public var settings: Settings { rules.settings }
     var hosts: HostRules { rules.hosts }
 
-    /// Prepares the interface.
+    /// Creates the API and its router.
     public init(settings: Settings) {
         let routes = RouteEntry.all.enumerated().map { place, entry in
             HTTP.Route(entry.method, entry.pattern, RoutePlace(number: place))
@@ -106,17 +106,17 @@ public struct NativeAPI: Sendable {
         rules = Rules(settings, HostRules(settings), Router(routes))
     }
 
-    /// These belong to the cluster from now on.
+    /// Updates the names of the cluster's members.
     public mutating func follow(members: [String]) {
         var settings = settings
         settings.memberNames = members
         rules = Rules(settings, rules.hosts, rules.router)
     }
 
-    /// What to do about a request. The body is taken over, not looked at again.
+    /// Returns the plan for a request. The plan takes over the body, which is not read again.
     public func plan(for request: HTTP.Request) -> Plan { planAndRoute(for: request).plan }
 
-    /// As ``plan(for:)``, with the route for the metrics; nil if the request leads nowhere.
+    /// Like ``plan(for:)``, but also returns the matched route for metrics, or nil if none matched.
     ///
     /// With `defersBody`, a request whose body would have to be parsed gets ``Plan/deferred(_:)``.
     public func planAndRoute(
@@ -169,16 +169,16 @@ public struct NativeAPI: Sendable {
         case .methodNotAllowed(let allow):
             let path = readable(request.path)
             var problem = Problem(
-                .methodNotAllowed, "\(path) takes \(allow), not \(request.method.name)")
+                .methodNotAllowed, "\(path) supports \(allow), not \(request.method.name)")
             problem.allow = allow
             throw problem
         case .notFound:
-            throw Problem(.noSuchRoute, "nothing is served at \(readable(request.path)); see / for what is")
+            throw Problem(.noSuchRoute, "there is no route for \(readable(request.path)); see / for examples")
         case .malformed: throw Problem(.badRequest, "the path is wrongly percent-encoded")
         }
     }
 
-    /// The route of a request for one key, found without the router; nil for all others.
+    /// Returns the route of a single-key request without using the router; nil for all other requests.
     private func keyRoute(of request: HTTP.Request) -> RoutePlace? {
         let path = request.path
         guard path.count >= 4, path[0] == UInt8(ascii: "/"), path[1] == UInt8(ascii: "k"),
@@ -193,14 +193,14 @@ public struct NativeAPI: Sendable {
         }
     }
 
-    /// What the path of a request that led to a route names first; nil if that is nothing.
+    /// Returns the first path capture of a routed request, if any.
     func capture(of request: HTTP.Request, on entry: RouteEntry) -> [UInt8]? {
         guard entry.hasCapture else { return nil }
         if keyRoute(of: request) != nil { return Percent.decode(request.path[4...]) }
         return captures(of: request.path, on: entry)?.first
     }
 
-    /// What a path names that led to a route with captures; nil if it does not lead there.
+    /// Returns the path's captures for `entry`; nil if the path does not match.
     func captures(of path: [UInt8], on entry: RouteEntry) -> Captures? {
         guard case .found(_, let captures) = rules.router.match(entry.method, path) else { return nil }
         return captures
@@ -215,7 +215,7 @@ public struct NativeAPI: Sendable {
         let asked = Asked(
             request: request, capture: capture, second: second, parameters: parameters, traits: traits)
         if let planning = entry.planning { return try planning(self, asked) }
-        guard let route = entry.id else { preconditionFailure("\(entry.pattern) leads nowhere") }
+        guard let route = entry.id else { preconditionFailure("\(entry.pattern) has no handler") }
         switch route {
         case .getKey: return try planGet(asked)
         case .putKey: return try planPut(asked)
@@ -288,30 +288,30 @@ public struct NativeAPI: Sendable {
     }
 }
 
-/// A request that was found acceptable, and what its route needs to know of it.
+/// A validated request, with its path captures and parsed parameters.
 struct Asked {
     let request: HTTP.Request
-    /// What the first capture of the route's pattern stands for; empty if it has none.
+    /// The first path capture; empty if the route has none.
     let capture: [UInt8]
-    /// What the second one stands for, if there is one.
+    /// The second path capture, if any.
     let second: [UInt8]?
     let parameters: Parameters
     let traits: RequestTraits
 
-    /// The capture as a name; other text than UTF-8 without control characters is refused.
+    /// Returns the first capture as a name, which must be UTF-8 without control characters.
     func name(_ what: String) throws(Problem) -> String { try name(what, capture) }
 
-    /// The second capture as a name.
+    /// Returns the second capture as a name.
     func secondName(_ what: String) throws(Problem) -> String { try name(what, second ?? []) }
 
     private func name(_ what: String, _ bytes: [UInt8]) throws(Problem) -> String {
         guard let name = String(checked: bytes[...]),
             name.utf8.allSatisfy({ $0 >= 32 && $0 != 127 })
-        else { throw Problem(.badRequest, "the \(what) has to be UTF-8 without control characters") }
+        else { throw Problem(.badRequest, "the \(what) must be UTF-8 without control characters") }
         return name
     }
 
-    /// Path and query as they were sent.
+    /// The path and query as they were sent.
     var target: [UInt8] {
         request.query.isEmpty ? request.path : request.path + [UInt8(ascii: "?")] + request.query
     }

@@ -1,7 +1,6 @@
-// Every query parameter of every route, as one type: a route lists which it takes, and what is not listed is
-// refused.
+// All query parameters in one type. Each route lists the ones that it accepts, and rejects all others.
 
-/// A query parameter that some route takes. The raw value is its name in the URL.
+/// A query parameter. The raw value is its name in the URL.
 public enum Parameter: String, Sendable, CaseIterable {
     // Reads
     case consistency, maxLag = "max_lag", or, minRevision = "min_revision", rev, timeout
@@ -44,28 +43,29 @@ public enum Parameter: String, Sendable, CaseIterable {
     // Presentation
     case explain, pretty
 
-    /// All parameters by their names: a raw value is found by comparing with each, which is slow.
+    /// All parameters by name. `init(rawValue:)` compares with every case, which is slow.
     static let byName = Dictionary(uniqueKeysWithValues: allCases.map { ($0.rawValue, $0) })
 
-    /// Parameters of later versions that would change what a request means: they are refused by name.
+    /// Parameters reserved for future versions. They would change a request's meaning, so they are rejected
+    /// explicitly.
     static let later: Set<String> = [
         "fanout", "as_of",
     ]
 }
 
 extension Parameter {
-    /// What every answer takes.
+    /// The parameters that every route accepts.
     static let presentation: [Parameter] = [.pretty]
-    /// How fresh an answer must be.
+    /// The parameters that select a read's consistency.
     static let freshness: [Parameter] = [.consistency, .maxLag, .or, .minRevision, .timeout]
-    /// How a write reaches the leader.
+    /// The parameters that control how a write reaches the leader.
     static let routing: [Parameter] = [.timeout, .redirect, .forward, .explain]
-    /// What a write takes that may be fenced.
+    /// The parameters of a write that may be fenced.
     static let fenced: [Parameter] = [.fence] + routing
-    /// What a message is sent with.
+    /// The parameters for sending a message.
     static let sending: [Parameter] = [.channel, .from, .delivery, .ordering, .ttl, .key, .wait] + routing
-    /// What a stream of changes carries, and how long.
+    /// The parameters that select a watch's content and duration.
     static let watching: [Parameter] = [.from, .snapshot, .prev, .only, .keys, .max, .wait, .bookmarks]
-    /// Which keys a request is about.
+    /// The parameters that select a key range.
     static let range: [Parameter] = [.prefix, .start, .end]
 }

@@ -1,26 +1,25 @@
-// The query of one request, checked against what its route takes.
+// A request's query string, validated against its route.
 
 import HTTP
 import Primitives
 import Store
 
-/// The parameters that were given, each at most once and each known to the route.
+/// A request's query parameters. Each appears at most once and is accepted by the route.
 struct Parameters {
     private var given: [(name: Parameter, value: [UInt8])] = []
-    /// `Prefer: wait=30` (RFC 7240): a wish, so it counts only where it makes sense.
+    /// `Prefer: wait=30` (RFC 7240). As a preference, it is ignored where it does not apply.
     var preferredWait: Instant.Span?
     /// `Prefer: redirect`.
     var prefersRedirect = false
 
-    /// No parameters.
     init() {}
 
-    /// Reads the query of a request to `route`, and refuses whatever the route does not take.
+    /// Parses a query string, rejecting parameters that `route` does not accept.
     init(_ raw: [UInt8], of route: RouteEntry) throws(Problem) {
         if raw.isEmpty { return }
         let query: Query
         do { query = try Query(parsing: raw) } catch {
-            throw Problem(.badRequest, "the query can't be read: \(Self.explain(error))")
+            throw Problem(.badRequest, "the query string is invalid: \(Self.explain(error))")
         }
         for parameter in query.parameters {
             guard let name = Parameter.byName[parameter.name], route.parameters.contains(name) else {
@@ -52,7 +51,7 @@ struct Parameters {
         let path = "\(route.method.name) \(route.pattern)"
         guard let suggestion = nearest(to: name, among: names) else {
             let list = names.joined(separator: ", ")
-            return Problem(.unknownParameter, "\(path) has no parameter \(shown); it takes \(list)")
+            return Problem(.unknownParameter, "\(path) has no parameter \(shown); it accepts \(list)")
                 .with("parameter", .text(shown))
         }
         return Problem(
@@ -63,59 +62,59 @@ struct Parameters {
 
     /// The value of a parameter, if it was given.
     subscript(name: Parameter) -> [UInt8]? {
-        // By place, because walking over the elements would retain and release each value.
+        // Iterate by index, because iterating over the elements would retain and release each value.
         for place in given.indices where given[place].name == name { return given[place].value }
         return nil
     }
 
-    /// Whether a parameter that needs no value was given: `?keys`, `?keys=true` and `?keys=1` say yes.
+    /// Parses a Boolean parameter. `?keys`, `?keys=true` and `?keys=1` are all true.
     func flag(_ name: Parameter) throws(Problem) -> Bool {
         guard let value = self[name] else { return false }
         switch String(decoding: value, as: UTF8.self) {
         case "", "true", "1": return true
         case "false", "0": return false
-        default: throw bad(name, value, "needs no value, or true or false")
+        default: throw bad(name, value, "must be true, false or have no value")
         }
     }
 
-    /// A value as text.
+    /// Parses a parameter as UTF-8 text.
     func text(_ name: Parameter) throws(Problem) -> String? {
         guard let value = self[name] else { return nil }
         guard let text = String(checked: value[...]) else {
-            throw bad(name, value, "has to be UTF-8")
+            throw bad(name, value, "must be UTF-8")
         }
         return text
     }
 
-    /// One of several words.
+    /// Parses a parameter as an enum case.
     func choice<Choice: RawRepresentable>(
         _ name: Parameter, of _: Choice.Type, words: String
     ) throws(Problem) -> Choice? where Choice.RawValue == String {
         guard let value = self[name] else { return nil }
         guard let choice = Choice(rawValue: String(decoding: value, as: UTF8.self)) else {
-            throw bad(name, value, "is one of \(words)")
+            throw bad(name, value, "must be one of \(words)")
         }
         return choice
     }
 
-    /// A whole number within bounds.
+    /// Parses a parameter as an integer in `range`.
     func number(_ name: Parameter, in range: ClosedRange<UInt64>) throws(Problem) -> UInt64? {
         guard let value = self[name] else { return nil }
         guard let number = decimal(value), range.contains(number) else {
             let bounds =
                 range.upperBound == .max
                 ? "of \(range.lowerBound) or more" : "from \(range.lowerBound) to \(range.upperBound)"
-            throw bad(name, value, "is a whole number \(bounds)")
+            throw bad(name, value, "must be a whole number \(bounds)")
         }
         return number
     }
 
-    /// A revision; 0 only where it means "before everything".
+    /// Parses a revision. Zero, meaning "before all revisions", is only accepted with `orZero`.
     func revision(_ name: Parameter, orZero: Bool = false) throws(Problem) -> Revision? {
         try number(name, in: (orZero ? 0 : 1)...(.max)).map { Revision($0) }
     }
 
-    /// A length of time, cut to `most`.
+    /// Parses a duration and clamps it to the maximum.
     func span(
         _ name: Parameter, most: Instant.Span, orZero: Bool = true
     ) throws(Problem) -> Instant.Span? {
@@ -123,52 +122,52 @@ struct Parameters {
         guard let span = parseSpan(value), orZero || span > .zero else {
             throw Problem(
                 .badDuration,
-                "\(name.rawValue) is a length of time such as 250ms, 30s, 5m or 1h, not "
+                "\(name.rawValue) must be a duration such as 250ms, 30s, 5m or 1h, not "
                     + "'\(readable(value))'"
             ).with("parameter", .text(name.rawValue))
         }
         return min(span, most)
     }
 
-    /// A whole number that has to be there; `what` says where it comes from.
+    /// Parses a required integer. `what` describes it in the error message.
     func demandedNumber(_ name: Parameter, _ what: String) throws(Problem) -> UInt64 {
         guard let number = try number(name, in: 0...UInt64.max) else { throw missing(name, what) }
         return number
     }
 
-    /// The name of the worker who asks.
+    /// Parses the required `worker` parameter.
     func worker() throws(Problem) -> String {
         guard let worker = try text(.worker), Store.Limits.isName(worker) else {
-            throw missing(.worker, "the name of who asks, of 1 to \(Store.Limits.nameBytes) bytes")
+            throw missing(.worker, "the worker's name, 1 to \(Store.Limits.nameBytes) bytes")
         }
         return worker
     }
 
-    /// Refuses a request without a parameter that it needs.
+    /// Returns the error for a missing required parameter.
     func missing(_ name: Parameter, _ what: String) -> Problem {
         Problem(.badRequest, "\(name.rawValue) is missing: \(what)").with("parameter", .text(name.rawValue))
     }
 
-    /// Refuses a value in words.
+    /// Returns the error for an invalid parameter value.
     func bad(_ name: Parameter, _ value: [UInt8], _ reason: String) -> Problem {
         Problem(.badRequest, "\(name.rawValue) \(reason), not '\(readable(value))'")
             .with("parameter", .text(name.rawValue))
     }
 
-    /// Refuses parameters that mean nothing without another one.
+    /// Rejects `names` unless `needed` is also present.
     func demand(_ needed: Parameter, for names: Parameter...) throws(Problem) {
         guard self[needed] == nil else { return }
         for name in names where self[name] != nil {
-            throw Problem(.badRequest, "\(name.rawValue) means something only with \(needed.rawValue)")
+            throw Problem(.badRequest, "\(name.rawValue) can only be used with \(needed.rawValue)")
                 .with("parameter", .text(name.rawValue))
         }
     }
 
-    /// Refuses parameters that contradict another one.
+    /// Rejects `names` if `other` is present.
     func refuse(_ names: Parameter..., with other: Parameter) throws(Problem) {
         guard self[other] != nil else { return }
         for name in names where self[name] != nil {
-            throw Problem(.badRequest, "\(name.rawValue) and \(other.rawValue) exclude each other")
+            throw Problem(.badRequest, "\(name.rawValue) and \(other.rawValue) are mutually exclusive")
                 .with("parameter", .text(name.rawValue))
         }
     }

@@ -1,5 +1,5 @@
-// What a request turned out to ask for. A plan holds everything that is needed to carry the request out and
-// to word the answer; the request itself is not needed again.
+// A plan is a parsed request. It holds everything needed to execute the request and render the response, so
+// the HTTP request is not needed again.
 
 public import Clocks
 public import HTTP
@@ -7,54 +7,53 @@ public import Primitives
 public import Store
 public import WatchProtocol
 
-/// What to do about a request.
+/// The work that the node must do for a request.
 public enum Plan: Sendable {
-    /// Nothing: here is the answer. The owner passes it through ``NativeAPI/complete(_:context:)`` and sends
-    /// it.
+    /// The response is ready. The node passes it through ``HTTPAPI/complete(_:context:)`` and sends it.
     case answer(HTTP.Response)
-    /// Have a command committed and applied, then render its outcome.
+    /// Commit and apply a command, then render its outcome.
     case write(WritePlan)
-    /// Have several commands committed one after another, then render all outcomes.
+    /// Commit several commands in order, then render all outcomes.
     case importLines(ImportPlan)
-    /// Make sure of the consistency asked for, then render from the keyspace.
+    /// Establish the requested consistency, then render from the keyspace.
     case read(ReadPlan)
-    /// Gather what this node knows, then render it.
+    /// Collect this node's status, then render it.
     case local(LocalPlan)
-    /// Move leadership.
+    /// Transfer leadership.
     case transfer(TransferPlan)
     /// Deliver a message to other nodes' inboxes.
     indirect case message(MessagePlan)
-    /// Deliver many, in their order.
+    /// Deliver several messages, in order.
     case messages([MessagePlan], RequestTraits)
-    /// Tell what became of a message.
+    /// Report a message's delivery status.
     case messageRecord(RequestID, RequestTraits)
-    /// Publish events, look at them, or follow them.
+    /// Publish, list or stream events.
     case events(EventPlan)
-    /// Tell of the steps that algorithms take.
+    /// Stream the state transitions of the node's algorithms.
     case transitions(TransitionPlan)
-    /// Tell who changed what, and who was refused.
+    /// List or stream the audit log.
     case audit(AuditPlan)
-    /// Say something to all nodes over links.
+    /// Broadcast a message over the peer links.
     case broadcast(BroadcastPlan)
-    /// Set or end faults, or list them.
+    /// Inject, remove or list faults.
     case fault(FaultPlan)
-    /// Make something secret, then have a write committed and applied.
+    /// Hash a password or generate a token, then commit and apply the write.
     case secret(SecretPlan)
     /// The body is not parsed yet: authenticate the client, then plan again.
     case deferred(RoutePlace)
 }
 
-/// How the client wants its answer worded, and where the request came from.
+/// The client's response preferences and the request's origin.
 public struct RequestTraits: Sendable, Equatable {
-    /// Presentation wishes that are either present or not.
+    /// Boolean response preferences.
     public struct Flags: OptionSet, Sendable {
-        /// The bits.
+        /// The bit mask.
         public let rawValue: UInt8
-        /// Makes the set with these bits.
+        /// Creates a set from a bit mask.
         public init(rawValue: UInt8) { self.rawValue = rawValue }
-        /// The method is HEAD: the answer's body is not sent.
+        /// The method is HEAD, so the response body is not sent.
         public static let isHead = Flags(rawValue: 1)
-        /// `Accept: text/plain`: problems come as one line.
+        /// `Accept: text/plain`: errors are rendered as one line of text.
         public static let wantsText = Flags(rawValue: 2)
         /// `?pretty`: JSON is indented.
         public static let pretty = Flags(rawValue: 4)
@@ -62,47 +61,48 @@ public struct RequestTraits: Sendable, Equatable {
         public static let minimal = Flags(rawValue: 8)
         /// `?explain`: leader, term and timings are added.
         public static let explain = Flags(rawValue: 16)
-        /// `Accept: application/x-ndjson`: lists come as lines.
+        /// `Accept: application/x-ndjson`: lists are rendered as NDJSON.
         public static let lines = Flags(rawValue: 32)
-        /// `Accept: text/event-stream`: a refusal that may pass comes as a stream that ends.
+        /// `Accept: text/event-stream`: temporary errors are rendered as a short event stream.
         public static let events = Flags(rawValue: 64)
-        /// `Sec-Fetch-Dest: empty`: a page's script asks, so the browser is not to ask for a password.
+        /// `Sec-Fetch-Dest: empty`: a script sent the request, so the browser should not prompt for a
+        /// password.
         public static let isByScript = Flags(rawValue: 128)
     }
 
-    /// The presentation wishes.
+    /// The response preferences.
     public var flags: Flags
-    /// The origin to be named in `Access-Control-Allow-Origin`, if the request came from an allowed one.
+    /// The value for `Access-Control-Allow-Origin`, if the request came from an allowed origin.
     public var allowedOrigin: String?
 
-    /// Traits of a request that asks for nothing special.
+    /// Creates traits, by default without any preferences.
     public init(flags: Flags = [], allowedOrigin: String? = nil) {
         self.flags = flags
         self.allowedOrigin = allowedOrigin
     }
 }
 
-/// What a node does with a write while another one leads.
+/// How a node that is not the leader handles a write.
 public enum Routing: Sendable, Equatable {
-    /// Pass it on to the leader and relay the outcome.
+    /// Forward the write to the leader and relay the outcome.
     case forward
-    /// Answer 307 with the leader's URL (``NativeAPI/redirect(to:target:traits:context:)``).
+    /// Respond with a 307 redirect to the leader (``HTTPAPI/redirect(target:traits:context:)``).
     case redirect
-    /// Answer 421 `not_leader`.
+    /// Respond with 421 `not_leader`.
     case never
 }
 
 /// A write of one command.
 public struct WritePlan: Sendable {
-    /// What is to be changed.
+    /// The change that a write makes.
     public enum Change: Sendable {
-        /// This operation.
+        /// Apply this operation.
         case operation(Store.Operation)
-        /// Dropping history but the newest so many revisions.
+        /// Compact the history, keeping this many of the newest revisions.
         case compactKeeping(UInt64)
     }
 
-    /// How the outcome is told.
+    /// Selects how the outcome is rendered.
     enum Form: Sendable {
         case put(key: [UInt8])
         case delete(key: [UInt8])
@@ -119,11 +119,11 @@ public struct WritePlan: Sendable {
         indirect case task(TaskForm)
         indirect case job(JobForm)
         case participant
-        /// With the names that the client called the recipients by. Apart, so that other writes stay small.
+        /// Includes the recipients' names as the client wrote them. Boxed so that other writes stay small.
         indirect case message(MessagePlan, [String])
     }
 
-    /// How the client said its condition.
+    /// The header or parameter that specified the write's condition.
     enum Condition: String, Sendable {
         case ifMatch = "If-Match"
         case ifNoneMatch = "If-None-Match"
@@ -131,24 +131,24 @@ public struct WritePlan: Sendable {
         case ifAbsent = "if_absent"
     }
 
-    /// What is to be changed.
+    /// The change to make.
     public var change: Change
     /// How long the client waits for the outcome.
     public var timeout: Instant.Span
-    /// What to do if another node leads.
+    /// How to handle the write if another node is the leader.
     public var routing: Routing
-    /// The wording of the answer.
+    /// The client's response preferences.
     public var traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
     public var target: [UInt8]
     var form: Form
     /// Where the condition came from, for the detail of a 412.
     let condition: Condition?
-    /// Whether what it gives is to be kept for as long as the client stays connected, and how.
+    /// If set, the granted lease is kept alive while the client stays connected.
     public var hold: HoldPlan?
-    /// By what the request is recognised if it comes again.
+    /// The idempotency key, if any.
     public let once: OnceKey?
-    /// The tokens that have to be current.
+    /// The fencing tokens that must be current.
     let fences: [Fence]
 
     /// The operation to commit, given the revision that this node has applied.
@@ -161,31 +161,31 @@ public struct WritePlan: Sendable {
         switch change {
         case .operation(let operation): return operation
         case .compactKeeping(let count):
-            // The present revision can always be read.
+            // The current revision is always kept.
             let older = max(count, 1) - 1
             return .compact(Revision(revision.rawValue > older ? revision.rawValue - older : 0))
         }
     }
 }
 
-/// How fresh an answer must be.
+/// The consistency requirements of a read.
 public struct Freshness: Sendable, Equatable {
-    /// The guarantee asked for.
+    /// A read's consistency level.
     public enum Level: Sendable, Equatable {
-        /// The answer shows every write that was completed before the request began.
+        /// The read sees every write that completed before the request began.
         case linearizable
-        /// The answer shows some state of the past, no older than the lag if there is one.
+        /// The read sees a past state, no older than `maxLag` if that is set.
         case stale(maxLag: Instant.Span?, orLinearizable: Bool)
     }
 
-    /// The guarantee.
+    /// The consistency level.
     public var level: Level
     /// Wait until the node has applied at least this revision.
     public var minRevision: Revision?
-    /// How long to wait for all that.
+    /// The timeout for meeting these requirements.
     public var timeout: Instant.Span
 
-    /// Makes a demand.
+    /// Creates the requirements.
     public init(level: Level, minRevision: Revision? = nil, timeout: Instant.Span) {
         self.level = level
         self.minRevision = minRevision
@@ -195,40 +195,40 @@ public struct Freshness: Sendable, Equatable {
 
 /// A read of the keyspace.
 public struct ReadPlan: Sendable {
-    /// What is read.
+    /// The data that a read returns.
     public enum Target: Sendable {
         /// One key.
         case key(KeyQuery)
         /// The versions of one key.
         case history(HistoryQuery)
-        /// Many keys.
+        /// A range of keys.
         case range(RangeQuery)
-        /// What a transaction would do and return now.
+        /// A transaction that is evaluated but not committed.
         case transaction(Transaction)
-        /// What changes from a revision on.
+        /// A stream of key changes.
         case watch(WatchQuery)
         /// Leases.
         case leases(LeaseQuery)
-        /// What is different between two revisions.
+        /// The changes between two revisions.
         case difference(DifferenceQuery)
-        /// How much history is kept.
+        /// The history retention settings.
         case compaction
         /// Locks, elections or semaphores.
         case seats(SeatQuery)
-        /// How a lock or an election stands, now and whenever that has changed.
+        /// A stream of a lock's or election's state.
         case seatWatch(SeatWatch)
-        /// What became of a request, which the client called so.
+        /// The outcome of an earlier request, with its ID as the client wrote it.
         case request(RequestName, shown: [UInt8])
-        /// What says itself how it is answered.
+        /// A query that carries its own rendering closure.
         case question(Question)
-        /// Tasks, or workers.
+        /// Tasks, workers or schedules.
         case tasks(TaskQuery)
         /// Jobs.
         case jobs(JobQuery)
-        /// Client processes with a name.
+        /// Participants, which are named client processes.
         case participants(ParticipantQuery)
 
-        /// Whether the answer tells how much time is left of something.
+        /// Whether the response includes a timer's remaining time.
         public var showsTimers: Bool {
             switch self {
             case .leases, .seats, .range: true
@@ -239,18 +239,18 @@ public struct ReadPlan: Sendable {
         }
     }
 
-    /// What is read.
+    /// The data to read.
     public var target: Target
-    /// How fresh it must be.
+    /// The consistency requirements.
     public var freshness: Freshness
-    /// For how long the answer may be held back until something changes; nil: not at all.
+    /// The long-poll timeout; nil if the read does not wait.
     public var wait: Instant.Span?
-    /// The wording of the answer.
+    /// The client's response preferences.
     public var traits: RequestTraits
-    /// The instant to read at, instead of a revision.
+    /// The time to read at, instead of a revision.
     var at: WallTime?
 
-    /// Whether more than the present state is needed for the answer.
+    /// Whether the read needs the history as well as the current state.
     public var looksBack: Bool {
         if at != nil { return true }
         return switch target {
@@ -263,8 +263,8 @@ public struct ReadPlan: Sendable {
         }
     }
 
-    /// The latest revision that the client says it has seen. A cluster that never came to it has another
-    /// history: it was restored, or built anew.
+    /// The latest revision that the client claims to have seen. A cluster that never reached it has a
+    /// different history, because it was restored or recreated.
     public var knownRevision: Revision {
         let seen: Revision? =
             switch target {
@@ -279,74 +279,74 @@ public struct ReadPlan: Sendable {
     }
 }
 
-/// One key and how it is to be shown.
+/// A read of one key.
 public struct KeyQuery: Sendable {
     package let key: [UInt8]
-    /// The revision to read at; nil: now.
+    /// The revision to read at; nil for the current one.
     public var revision: Revision?
-    /// Whether JSON with the key's revisions is wanted instead of the value.
+    /// Whether to return JSON with the key's metadata instead of the raw value.
     var meta = false
-    /// Unchanged means: not modified after this revision.
+    /// The key counts as unchanged unless it was modified after this revision.
     var after: Revision?
-    /// Unchanged means: at one of these tags.
+    /// The key counts as unchanged if it matches one of these tags.
     var ifNoneMatch: EntityTags?
-    /// 412 unless at one of these tags.
+    /// The read fails with 412 unless the key matches one of these tags.
     var ifMatch: EntityTags?
 }
 
-/// The versions of one key, oldest first.
+/// A read of one key's versions, oldest first.
 public struct HistoryQuery: Sendable {
     package let key: [UInt8]
     let limit: Int
-    /// Only versions after this revision.
+    /// Lists only versions after this revision.
     let after: Revision?
-    /// Only versions up to this revision; nil: all.
+    /// Lists only versions up to this revision; nil for no bound.
     var last: Revision?
     /// The request's query without the cursor, for the link to the next page.
     let link: PageLink
 }
 
-/// Many keys and how they are to be shown.
+/// A read of a key range.
 public struct RangeQuery: Sendable {
-    /// What the list is ordered by.
+    /// The sort field of a listing.
     public enum Sort: String, Sendable { case key, revision, create, version, value }
-    /// What is shown of each key.
+    /// Whether a listing returns keys with values, only keys, or only a count.
     enum Content: Sendable { case items, keys, count }
 
-    /// The keys.
+    /// The key range.
     public let range: KeyRange
-    /// The revision to read at; nil: now.
+    /// The revision to read at; nil for the current one.
     public var revision: Revision?
     var content = Content.items
-    /// Keys that go on after the prefix with this are shown as one.
+    /// Keys that contain this delimiter after the prefix are grouped into common prefixes.
     var delimiter: [UInt8]?
-    /// How many entries a page has; nil: no limit, for lines only.
+    /// The page size; nil for no limit, which only NDJSON allows.
     var limit: Int?
     var sort = Sort.key
     var descending = false
-    /// Only keys modified after this revision.
+    /// Lists only keys modified after this revision.
     var since: Revision?
-    /// Unchanged means: no key of the range was modified after this revision.
+    /// The range counts as unchanged unless one of its keys was modified after this revision.
     var after: Revision?
     var position: CursorPosition?
-    /// The length of the prefix that the client gave: a delimiter is looked for after it.
+    /// The length of the client's prefix. The search for the delimiter starts after it.
     var prefixCount = 0
     let link: PageLink
 }
 
-/// A question about this node and what it knows of the cluster.
+/// A request that is served from this node's own state and its view of the cluster.
 public struct LocalPlan: Sendable {
-    /// What is asked.
+    /// The node-local operations.
     public enum View: Sendable, Equatable {
-        /// A node as a process: this one, or the one with this name.
+        /// The state of the named node, or of this one.
         case state(node: String?)
-        /// The node's clocks; some questions move them.
+        /// The node's clocks. Some queries advance them.
         case clock(ClockQuestion)
-        /// Who is there, in the node's opinion, and what it told and was told.
+        /// The node's gossip membership view and counters.
         case gossip
-        /// What the node makes of each of the others.
+        /// The failure detector's diagnosis of each peer.
         case detector
-        /// What is wrong, here and elsewhere; whether the replicas' states agree.
+        /// The cluster's diagnostic report, and the comparison of the replicas' digests.
         case doctor, verify
         /// The cluster as a whole.
         case cluster
@@ -354,108 +354,108 @@ public struct LocalPlan: Sendable {
         case members
         /// One member.
         case member(String)
-        /// Who leads; or, for load balancers, whether this node does.
+        /// The current leader or, for load balancers, whether this node is the leader.
         case leader(onlyHere: Bool)
-        /// The whole of Raft's state.
+        /// The complete Raft state.
         case raft
-        /// Entries of the log from an index on.
+        /// Log entries, starting at an index.
         case raftLog(from: LogIndex?, limit: Int)
-        /// The newest changes of role; with `wait`, held back until there is another one.
+        /// The latest role changes. With `wait`, the response waits for the next one.
         case transitions(limit: Int, wait: Instant.Span?)
         /// One of the probes.
         case probe(ProbeQuery)
-        /// The summary in etcd's shape, or in full.
+        /// The health summary in etcd's format, or the full document.
         case health(full: Bool)
-        /// The metrics, in the OpenMetrics form or the older one.
+        /// The metrics, in OpenMetrics or Prometheus text format.
         case metrics(openMetrics: Bool)
-        /// Messages that arrived for a participant.
+        /// The messages in a participant's inbox.
         case inbox(InboxQuery)
-        /// Takes messages out of an inbox.
+        /// Removes messages from an inbox.
         case acknowledge(participant: String, id: String, andAllBefore: Bool)
-        /// What a participant shows of itself, or had shown by that time.
+        /// A participant's published state, now or at the given time.
         case participantState(String, at: HybridTime?)
-        /// From now on a participant shows this, which is JSON.
+        /// Publishes a participant's state, as JSON.
         case showState(String, [UInt8])
-        /// A participant takes a step.
+        /// Performs a participant's step.
         case step(ParticipantStep)
-        /// What all participants show, and the messages between them, along a consistent cut.
+        /// A consistent global snapshot of all participants' states and in-flight messages.
         case snapshot
         /// Backups of the replicated state.
         case backup(BackupQuery)
     }
 
-    /// What is asked.
+    /// The requested operation.
     public var view: View
-    /// How fresh this node's knowledge must be. Stale unless asked otherwise, so that a node without a quorum
-    /// can still be looked at.
+    /// The consistency requirements. The default is stale, so that a node without a quorum can still be
+    /// inspected.
     public var freshness: Freshness
-    /// The wording of the answer.
+    /// The client's response preferences.
     public var traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
     public var target: [UInt8]
 }
 
-/// A question about clocks.
+/// An operation on the node's clocks.
 public enum ClockQuestion: Sendable, Equatable {
-    /// What they show.
+    /// Read all clocks.
     case read
-    /// What the machine's clock shows, and between which times true time is.
+    /// Read the wall clock, optionally with its uncertainty interval.
     case now(uncertainty: Bool)
-    /// How far the clocks of the nodes are from each other.
+    /// Read the offsets between the nodes' clocks.
     case skew
-    /// What they show after an event of the caller's own.
+    /// Advance the logical clocks for a local event, then read them.
     case tick
-    /// What they show after a message with this stamp was received.
+    /// Merge a received timestamp into the logical clocks, then read them.
     case observe(Stamp)
 }
 
-/// A probe's question.
+/// A request to a health probe.
 public struct ProbeQuery: Sendable, Equatable {
-    /// Which probe.
+    /// The kinds of probe.
     public enum Kind: String, Sendable { case livez, readyz, startupz }
-    /// Which probe.
+    /// The requested probe.
     public let kind: Kind
-    /// The only check that is asked for.
+    /// If set, only this check is reported.
     public var check: String?
     /// Whether every check gets a line.
     public var isVerbose = false
-    /// Checks that do not count.
+    /// The checks to ignore.
     public var excluded: [String] = []
 }
 
-/// A look into an inbox.
+/// A read of an inbox.
 public struct InboxQuery: Sendable, Equatable {
-    /// Whose inbox.
+    /// The inbox's owner.
     public let participant: String
-    /// How long to wait for a first message; nil: not at all.
+    /// How long to wait for the first message; nil if the read does not wait.
     public var wait: Instant.Span?
-    /// How many messages at most.
+    /// The maximum number of messages.
     public var max: Int
-    /// Only messages of this channel.
+    /// If set, only this channel's messages are returned.
     public var channel: String?
-    /// Whether what is shown is also taken out.
+    /// Whether the returned messages are also removed from the inbox.
     public var takes: Bool
-    /// Whether everything that comes is to be told, too, and how; nil: only what is there.
+    /// If set, new messages are streamed as they arrive.
     public var stream: InboxStream?
 }
 
-/// How a stream tells what comes to an inbox.
+/// The options of an inbox stream.
 public struct InboxStream: Sendable, Equatable {
-    /// In which form.
+    /// The stream format.
     public let format: WatchFormat
-    /// After so many messages, or so long, it ends.
+    /// The stream ends after this many messages or this much time.
     public let most: Int?, wait: Instant.Span?
 }
 
-/// A change of leader.
+/// A leadership transfer.
 public struct TransferPlan: Sendable {
-    /// The name of the member to lead next; nil: the most up-to-date one.
+    /// The name of the transferee; nil selects the most up-to-date member.
     public let to: String?
     /// How long to wait until the new leader has committed.
     public let wait: Instant.Span
-    /// What to do if another node leads.
+    /// How to handle the request if another node is the leader.
     public let routing: Routing
-    /// The wording of the answer.
+    /// The client's response preferences.
     public let traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
     public let target: [UInt8]

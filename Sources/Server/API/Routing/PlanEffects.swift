@@ -2,7 +2,7 @@
 // plan has to be classified.
 
 extension Plan {
-    /// Whether carrying out the plan changes anything, whatever the request's method.
+    /// Whether executing the plan changes anything, regardless of the request's method.
     package var hasSideEffects: Bool {
         switch self {
         case .answer, .read, .messageRecord, .transitions, .audit: false

@@ -1,11 +1,11 @@
-// Fences: the tokens that have to be current for a write to be made.
+// Fences: fencing tokens that must be current for a write to be applied.
 
 import HTTP
 import Primitives
 import Store
 
 extension NativeAPI {
-    /// The fences of a write, from `Parley-Fence` and the parameter `fence` together; empty if it has none.
+    /// Returns a write's fences from both the `Parley-Fence` header and the `fence` parameter.
     func fences(_ asked: Asked) throws(Problem) -> [Fence] {
         let isHeaded = asked.request.field("parley-fence") != nil
         guard isHeaded || asked.parameters[.fence] != nil else { return [] }
@@ -18,24 +18,25 @@ extension NativeAPI {
         }
         guard fences.count <= Store.Limits.fenceCount else {
             throw Problem(
-                .badRequest, "a write has up to \(Store.Limits.fenceCount) fences, not \(fences.count)")
+                .badRequest, "a write may have at most \(Store.Limits.fenceCount) fences, not \(fences.count)"
+            )
         }
         return fences
     }
 
-    /// Refuses fences where nothing is written: they would mean nothing.
+    /// Rejects fences on a request that writes nothing, where they would have no effect.
     func refuseFences(_ asked: Asked, _ reason: String) throws(Problem) {
         if asked.request.field("parley-fence") != nil {
-            throw Problem(.badRequest, "\(reason) takes no Parley-Fence")
+            throw Problem(.badRequest, "\(reason) does not support Parley-Fence")
                 .with("header", .text("Parley-Fence"))
         }
         if asked.parameters[.fence] != nil {
-            throw Problem(.badRequest, "\(reason) takes no fence").with("parameter", .text("fence"))
+            throw Problem(.badRequest, "\(reason) does not support fence").with("parameter", .text("fence"))
         }
     }
 
-    /// Reads a list of fences. A name is written as in a path, so that nothing in it is taken for what
-    /// separates names; what is no lock stands behind the collection that it is in, as in `elections/e`.
+    /// Parses a list of fences. Names are percent-encoded, so they cannot contain a separator. An election or
+    /// semaphore is prefixed with its collection, as in `elections/e`.
     private static func fences(
         _ list: ArraySlice<UInt8>, separator: Unicode.Scalar, source: (kind: String, name: String)
     ) throws(Problem) -> [Fence] {
@@ -44,21 +45,21 @@ extension NativeAPI {
             guard let fence = Fence(part, separator: UInt8(ascii: separator)) else {
                 throw Problem(
                     .badRequest,
-                    "\(source.name) takes name\(separator)token of a lock, elections/name\(separator)token "
-                        + "or semaphores/name\(separator)token, with commas between them and names encoded "
-                        + "as in a URL's path, not '\(readable(part))'"
+                    "\(source.name) must be a comma-separated list of name\(separator)token for a "
+                        + "lock, elections/name\(separator)token or semaphores/name\(separator)token, "
+                        + "with percent-encoded names, not '\(readable(part))'"
                 ).with(source.kind, .text(source.name))
             }
             fences.append(fence)
-            // The rest of a hostile list is not looked at; the number is refused.
+            // Stop parsing an oversized list; the caller rejects it by its count.
             if fences.count > Store.Limits.fenceCount { break }
         }
         return fences
     }
 
-    /// The problem that a token is which is not current.
+    /// Returns the error for a stale fencing token.
     static func problem(_ fence: Fence, current: UInt64?) -> Problem {
-        let state = current.map { "its holder has token \($0)" } ?? "nobody holds it"
+        let state = current.map { "its holder has token \($0)" } ?? "it has no holder"
         let problem = Problem(
             .fenceStale,
             "\(fence.seat.kind) '\(fence.seat.name)' is not held with token \(fence.token): \(state)"
@@ -70,7 +71,7 @@ extension NativeAPI {
 }
 
 extension Fence {
-    /// Reads a fence; nil for anything else.
+    /// Parses one fence; returns nil if it is invalid.
     fileprivate init?(_ text: ArraySlice<UInt8>, separator: UInt8) {
         var text = text
         while let first = text.first, first == 32 || first == 9 { text.removeFirst() }

@@ -1,26 +1,26 @@
-// Writes that are tried again until they give something.
+// Writes that wait for an item by retrying until their result is not empty.
 
 public import Primitives
 public import Store
 
-/// A wish to try a write again, whenever something has changed, until it gives something.
+/// Instructions to retry a write after each relevant change, until its result is not empty.
 public struct RepeatPlan: Sendable, Equatable {
-    /// It makes sense to try again when this row was said to have changed.
+    /// The row whose change triggers a retry.
     public let row: RowKey
-    /// For how long, in all.
+    /// The total time to keep retrying.
     public let wait: Instant.Span
-    /// What comes of it when the time is over.
+    /// The outcome to report when that time has passed.
     public let nothing: Outcome
 }
 
 extension WritePlan {
-    /// Whether the write is to be tried again while it gives nothing, and when; nil: it is tried once.
+    /// The retry instructions for an empty result; nil if the write is attempted only once.
     public var repeats: RepeatPlan? {
         switch form {
         case .act(let form): return form.repeats
         case .task(let form):
             guard let claim = form.claim, let wait = claim.wait, wait > .zero else { return nil }
-            // Who asks for several kinds is told of all.
+            // A claim for several kinds is woken by a task of any kind.
             let row =
                 claim.kinds.count == 1 ? RowKey(.taskLane, claim.kinds[0]) : RowKey(.taskLane)
             return RepeatPlan(row: row, wait: wait, nothing: .coordinated(.task(.claimed([]))))
@@ -33,8 +33,8 @@ extension WritePlan {
         }
     }
 
-    /// Whether it makes sense to try again, as far as this node knows: tasks that are ready may be of other
-    /// kinds, or need other labels.
+    /// Whether a retry could succeed, as far as this node knows. Ready tasks may be of other kinds or need
+    /// other labels.
     public func mayFind(in keyspace: borrowing Keyspace) -> Bool {
         if case .job(let form) = form, let claim = form.claim {
             return keyspace.hasPart(of: claim.job, for: claim.worker)

@@ -1,20 +1,20 @@
-// The routes as data: one table drives the router, OPTIONS and 405, the parameter check, the metrics' route
+// The route table. It drives the router, OPTIONS and 405 responses, parameter validation, the metrics' route
 // label, and the comparison with the OpenAPI document.
 
 public import HTTP
 package import Store
 
-/// A line of the route table by its place in it.
+/// An index into the route table.
 public struct RoutePlace: Hashable, Sendable {
     let number: Int
-    /// What stands there.
+    /// The route at this index.
     public var entry: RouteEntry { RouteEntry.all[number] }
 
-    /// All places, in their order.
+    /// All indexes, in order.
     public static var all: [RoutePlace] { RouteEntry.all.indices.map { RoutePlace(number: $0) } }
 }
 
-/// Names a route whose line does not say itself what is done; the raw value is its place in the table.
+/// Identifies a route that has no planner closure. The raw value is its index in the table.
 enum RouteID: UInt8, CaseIterable {
     case getKey, putKey, deleteKey, incrementKey
     case listKeys, importKeys, deleteKeys, compact, transact
@@ -45,25 +45,26 @@ enum RouteID: UInt8, CaseIterable {
     case root, help, helpTopic, problems, problem, openAPI, version, info
 }
 
-/// One line of the route table.
+/// One entry of the route table.
 public struct RouteEntry: Sendable {
-    /// What the interface's description calls the operation.
+    /// The OpenAPI operation ID.
     public let name: String
-    /// The method; GET answers HEAD too.
+    /// The HTTP method. A GET route also serves HEAD.
     public let method: HTTP.Method
-    /// The path with `{name}` for one segment and `{name...}` for the rest, as metrics and documents show it.
+    /// The path pattern as metrics and documents show it, with `{name}` for one segment and `{name...}` for
+    /// the rest.
     public let pattern: String
-    /// What it needs of whoever sends it, once users are enabled.
+    /// The authorization that the route requires when authentication is enabled.
     public let demand: Demand
-    /// The query parameters that it takes; all others are refused.
+    /// The accepted query parameters; all others are rejected.
     public let parameters: [Parameter]
-    /// Whether the pattern has a capture. None has more than two.
+    /// Whether the pattern has a capture. No pattern has more than two.
     let hasCapture: Bool
-    /// Whether no limit for requests refuses it.
+    /// Whether the route is exempt from rate limits.
     public let isUrgent: Bool
-    /// Whether it only lets somebody keep for longer what he has.
+    /// Whether the route only renews something that the client already holds.
     let renews: Bool
-    /// Which route it is, if `planning` does not say what is done.
+    /// The route's ID, if it has no `planner`.
     let id: RouteID?
     let planning: Planning?
     /// The type that the query is parsed into, if any. Its fields give the OpenAPI parameter schemas.
@@ -93,7 +94,7 @@ extension RouteEntry {
         _ parameters: [Parameter] = []
     ) -> RouteEntry { RouteEntry("\(id)", method, pattern, demand, parameters, id: id) }
 
-    /// The whole table: first the lines that have a ``RouteID``, in its order.
+    /// The whole table. Entries with a ``RouteID`` come first, in the order of its cases.
     public static let all: [RouteEntry] =
         keyValue + watching + leases + tasks + jobs + participants + seats
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
@@ -153,7 +154,7 @@ extension RouteEntry {
             .listTasks, .get, "/tasks", .read(.tasks, .parameter(.kind)),
             Parameter.freshness + [.state, .kind, .limit, .cursor]),
         route(.addTask, .post, "/tasks", .of(AddTask.self, .some), Parameter.fenced),
-        // Before the next but one, which would fit too.
+        // Must precede `/tasks/{task}`, which would also match.
         route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .after, .max, .wait]),
         route(
             .claimTasks, .post, "/tasks/claim", .of(ClaimTasks.self, .some),
@@ -195,7 +196,7 @@ extension RouteEntry {
         route(.beginJob, .post, "/jobs", .of(BeginJob.self), Parameter.fenced),
         route(.getJob, .get, "/jobs/{job}", .read(.jobs), Parameter.freshness + [.wait]),
         route(.cancelJob, .delete, "/jobs/{job}", .of(CancelJob.self), Parameter.fenced),
-        // Before the next one, which would fit too.
+        // Must precede the next route, which would also match.
         route(
             .claimPart, .post, "/jobs/{job}/parts/claim", .of(ClaimPart.self),
             [.worker, .wait] + Parameter.fenced),

@@ -1,10 +1,10 @@
-// What many requests may say, whatever they are about: how fresh, how long, how many, from where on.
+// Parsing of the parameters that many routes share: consistency, timeouts, routing and pagination.
 
 import Primitives
 import Store
 
 extension NativeAPI {
-    /// How fresh the answer must be.
+    /// Parses a read's consistency requirements.
     func freshness(
         _ parameters: Parameters, unlessSaid level: Freshness.Level = .linearizable
     ) throws(Problem) -> Freshness {
@@ -15,7 +15,7 @@ extension NativeAPI {
         try parameters.demand(.maxLag, for: .or)
         let lag = try parameters.span(.maxLag, most: Instant.Span(nanoseconds: .max))
         if word == .linearizable && lag != nil {
-            throw Problem(.badRequest, "max_lag is for stale reads; linearizable ones are never behind")
+            throw Problem(.badRequest, "max_lag is only for stale reads; linearizable reads have no lag")
         }
         let isStale = word == .stale || lag != nil
         return Freshness(
@@ -26,16 +26,16 @@ extension NativeAPI {
             timeout: try timeout(parameters))
     }
 
-    /// The size of a page.
+    /// Parses the page size.
     func limit(_ parameters: Parameters) throws(Problem) -> Int? {
         try parameters.number(.limit, in: 1...UInt64(settings.limits.maximumPageCount)).map { Int($0) }
     }
 
-    /// The name after which a page of a list begins.
+    /// Parses `cursor` and returns the name after which the page starts.
     func place(_ parameters: Parameters, in list: UInt64) throws(Problem) -> String? {
         guard let cursor = parameters[.cursor] else { return nil }
         guard case .key(let last)? = CursorPosition(cursor, of: list)?.place else {
-            throw parameters.bad(.cursor, cursor, "is what the next member of the same list said")
+            throw parameters.bad(.cursor, cursor, "must be the 'next' value from the same list")
         }
         return String(decoding: last, as: UTF8.self)
     }
@@ -50,7 +50,7 @@ extension NativeAPI {
         let forwarding = try parameters.choice(.forward, of: Forwarding.self, words: "never or always")
         let redirects = try parameters.flag(.redirect)
         if redirects && forwarding != nil {
-            throw Problem(.badRequest, "redirect and forward exclude each other")
+            throw Problem(.badRequest, "redirect and forward are mutually exclusive")
         }
         if redirects { return .redirect }
         switch forwarding {
@@ -60,25 +60,25 @@ extension NativeAPI {
         }
     }
 
-    /// For how long a request waits; more than is allowed is refused.
+    /// Parses `wait`, rejecting values above the maximum.
     func wait(_ parameters: Parameters) throws(Problem) -> Instant.Span? {
         guard let value = parameters[.wait] else { return nil }
         let most = settings.limits.maximumWait
         guard let span = parseSpan(value), span <= most else {
             throw Problem(
                 .badDuration,
-                "wait is from 0s to \(most.milliseconds / 1000)s, not '\(readable(value))'"
+                "wait must be from 0s to \(most.milliseconds / 1000)s, not '\(readable(value))'"
             ).with("parameter", .text("wait"))
         }
         return span
     }
 
-    /// For how long a seat waits for something: what it asks for or else, cut, what it prefers.
+    /// Returns the `wait` parameter, or else `Prefer: wait` clamped to the maximum.
     func patience(_ parameters: Parameters) throws(Problem) -> Instant.Span? {
         try wait(parameters) ?? parameters.preferredWait.map { min($0, settings.limits.maximumWait) }
     }
 
-    /// A length of time in milliseconds; one that is too short or too long is refused, not cut.
+    /// Parses a duration into milliseconds. A value out of range is rejected rather than clamped.
     func milliseconds(
         _ name: Parameter, _ parameters: Parameters, from least: Int64,
         to most: Int64 = Store.Limits.queueMilliseconds
@@ -88,7 +88,7 @@ extension NativeAPI {
             let shortest = least < 1_000 ? "\(least)ms" : "\(least / 1_000)s"
             throw Problem(
                 .badDuration,
-                "\(name.rawValue) is from \(shortest) to \(most / 3_600_000)h, not "
+                "\(name.rawValue) must be from \(shortest) to \(most / 3_600_000)h, not "
                     + "'\(readable(value))'"
             ).with("parameter", .text(name.rawValue))
         }

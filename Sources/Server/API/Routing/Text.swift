@@ -1,8 +1,8 @@
-// Small readers over bytes: numbers and lengths of time. All strict, none traps.
+// Strict, non-trapping parsers for numbers and durations.
 
 import Primitives
 
-/// The number that a plain decimal of ASCII digits stands for; nil for signs, blanks, or more than 64 bits.
+/// Parses an unsigned ASCII decimal; returns nil for signs, spaces or more than 64 bits.
 func decimal(_ text: some Collection<UInt8>) -> UInt64? {
     guard !text.isEmpty, text.count <= 20 else { return nil }
     var value: UInt64 = 0
@@ -16,7 +16,7 @@ func decimal(_ text: some Collection<UInt8>) -> UInt64? {
     return value
 }
 
-/// The number that a decimal with an optional minus sign stands for.
+/// Parses a decimal with an optional minus sign.
 func signedDecimal(_ text: some Collection<UInt8>) -> Int64? {
     guard text.first == UInt8(ascii: "-") else { return decimal(text).flatMap { Int64(exactly: $0) } }
     guard let magnitude = decimal(text.dropFirst()) else { return nil }
@@ -24,13 +24,14 @@ func signedDecimal(_ text: some Collection<UInt8>) -> Int64? {
 }
 
 /// Parses a duration such as `250ms`, `1h30m` or a bare number of seconds. Commands hold milliseconds, so a
-/// finer one is refused rather than rounded to zero.
+/// finer one is rejected rather than rounded to zero.
 func parseSpan(_ text: [UInt8]) -> Instant.Span? {
     guard let span = Instant.Span(parsing: text) else { return nil }
     return span.nanoseconds % 1_000_000 == 0 || span.nanoseconds == .max ? span : nil
 }
 
-/// `bytes` as text if they are UTF-8, for messages to people; otherwise as escaped bytes, cut at 200.
+/// Formats the first 200 bytes for an error message: as text if they are valid UTF-8, otherwise
+/// percent-escaped.
 func readable(_ bytes: some Collection<UInt8>) -> String {
     let short = Array(bytes.prefix(200))
     if let text = String(validating: short, as: UTF8.self) { return text }

@@ -1,16 +1,16 @@
-// Traces of the callers' (W3C Trace Context): read from a request, told in its answer. What lies between is
-// the owner's. None is begun here: a request without a trace stays without one.
+// W3C Trace Context: reads the caller's trace from a request and reports it in the response. The runtime
+// propagates it in between. Parley never starts a trace itself.
 
 public import HTTP
 public import Primitives
 
 extension NativeAPI {
-    /// The trace that a request belongs to; nil if it names none, or not soundly.
+    /// Returns the request's trace context; nil if it is absent or invalid.
     ///
-    /// `tracestate` is passed on as it is, in one piece; one that is longer than the Recommendation wants
-    /// passed on is left out.
+    /// `tracestate` lines are joined and propagated unchanged, or dropped if they exceed the length that the
+    /// Recommendation requires to be propagated.
     public func trace(of request: HTTP.Request) -> TraceContext? {
-        // Nearly every request ends here.
+        // Almost every request returns here.
         guard let parent = request.field("traceparent"), request.fields(named: "traceparent").count == 1
         else { return nil }
         let lines = request.fields(named: "tracestate").map { String(decoding: $0, as: UTF8.self) }
@@ -18,7 +18,7 @@ extension NativeAPI {
         return TraceContext(traceparent: parent, state: TraceContext.isState(state) ? state : "")
     }
 
-    /// Tells the caller under which span its request was carried out.
+    /// Adds the `traceparent` of the span that served the request.
     public func add(_ trace: TraceContext, to response: inout HTTP.Response) {
         response.addField("traceparent", trace.traceparent)
     }

@@ -1,5 +1,4 @@
-// What clients say of new tasks: of one, of a list whose tasks may come after each other, or of the one that
-// a schedule adds.
+// Parsing of new tasks: a single task, a batch with dependencies, or a schedule's task template.
 
 import JSON
 import Primitives
@@ -8,7 +7,7 @@ import Store
 /// The body of `POST /tasks`.
 enum NewTasks {
     case one(NewTask)
-    /// With what the client calls each of them.
+    /// A batch, with the client's name for each task.
     case many(TaskBatch, [String?])
 
     init(_ json: [UInt8]) throws(Problem) {
@@ -31,7 +30,9 @@ enum NewTasks {
             self = .one(try alone.finish())
             return
         }
-        guard !isAlone else { throw Problem.invalid("tasks", "stands alone, or a single task without it") }
+        guard !isAlone else {
+            throw Problem.invalid("tasks", "cannot be combined with the fields of a single task")
+        }
         self = try Self.together(list)
     }
 
@@ -40,24 +41,24 @@ enum NewTasks {
         try reader.beginArray()
         while try reader.nextElement() {
             guard list.count < Store.Limits.taskBatch else {
-                throw Problem.invalid("tasks", "are up to \(Store.Limits.taskBatch)")
+                throw Problem.invalid("tasks", "may have at most \(Store.Limits.taskBatch) entries")
             }
             var task = TaskReader(.listed(list.count))
             try task.readObject(&reader)
             list.append(task)
         }
-        guard !list.isEmpty else { throw Problem.invalid("tasks", "has at least one task") }
+        guard !list.isEmpty else { throw Problem.invalid("tasks", "must contain at least one task") }
         return list
     }
 
-    /// Finds out which tasks of the list the names mean.
+    /// Builds a batch, resolving dependency names to indexes.
     private static func together(_ list: [TaskReader]) throws(Problem) -> NewTasks {
         var places: [String: Int] = [:]
         for (place, task) in list.enumerated() {
             guard let name = task.name else { continue }
             if let other = places.updateValue(place, forKey: name) {
                 throw Problem.invalid(
-                    "tasks[\(place)].name", "is '\(name)' as that of tasks[\(other)] is: each name comes once"
+                    "tasks[\(place)].name", "'\(name)' is already used by tasks[\(other)]"
                 )
             }
         }
@@ -79,7 +80,7 @@ enum NewTasks {
         } catch { throw problem(error, list) }
     }
 
-    /// Whatever is on a circle was named by another task, so it has a name.
+    /// Every task in a cycle is referenced by name, so it has one.
     private static func problem(_ circle: TaskBatch.Circle, _ list: [TaskReader]) -> Problem {
         let names = circle.places.compactMap { list[$0].name }
         var json = JSONWriter()
@@ -87,17 +88,17 @@ enum NewTasks {
         for name in names { json.string(name) }
         json.endArray()
         let chain = (names + names.prefix(1)).map { "'\($0)'" }.joined(separator: " after ")
-        return Problem(.circularDependency, "none of these could ever begin: \(chain)")
+        return Problem(.circularDependency, "the tasks have a dependency cycle: \(chain)")
             .with("circle", .json(json.take()))
     }
 }
 
-/// Reads what a new task is.
+/// Parses a new task.
 struct TaskReader {
-    /// Where it is told, which decides what can be said of it.
+    /// The context of the task, which determines its allowed fields.
     enum Place {
         case alone
-        /// In a list, at this place.
+        /// At this index in a batch.
         case listed(Int)
         case scheduled
 
@@ -110,7 +111,7 @@ struct TaskReader {
             }
         }
 
-        /// What stands before the name of a field.
+        /// The prefix of field names in error messages.
         var path: String {
             switch self {
             case .alone: ""
@@ -122,14 +123,14 @@ struct TaskReader {
 
     private let place: Place
     private var task = NewTask(kind: "", payload: Array("null".utf8))
-    /// What the client calls it.
+    /// The client's name for the task.
     private(set) var name: String?
-    /// What the client calls those that it comes after.
+    /// The client's names for the task's dependencies.
     private(set) var afterNames: [String] = []
 
     init(_ place: Place) { self.place = place }
 
-    /// The task, if nothing is missing.
+    /// Returns the task, or throws if a required field is missing.
     func finish() throws(Problem) -> NewTask {
         guard !task.kind.isEmpty else { throw invalid("kind", "is missing") }
         return task
@@ -147,7 +148,7 @@ struct TaskReader {
         let most = Store.Limits.queueMilliseconds
         func number(from least: Int64, to most: Int64) throws -> Int64 {
             let number = try reader.int64()
-            guard least...most ~= number else { throw invalid(name, "is from \(least) to \(most)") }
+            guard least...most ~= number else { throw invalid(name, "must be from \(least) to \(most)") }
             return number
         }
         switch name {
@@ -161,25 +162,25 @@ struct TaskReader {
         case "timeout_ms": task.timeout = try number(from: 1, to: most)
         case "run_at", "delay_ms":
             guard task.start == .after(0) else {
-                throw invalid(name, "and the other one of run_at and delay_ms exclude each other")
+                throw invalid(name, "is not allowed here: run_at and delay_ms are mutually exclusive")
             }
             if name == "delay_ms" {
                 task.start = .after(try number(from: 0, to: most))
             } else {
                 guard let time = parseInstant(try reader.bytes()), time.milliseconds >= 0 else {
-                    throw invalid(name, "is an instant as in 2026-11-23T10:00:00Z")
+                    throw invalid(name, "must be a timestamp such as 2026-11-23T10:00:00Z")
                 }
                 task.start = .at(time)
             }
         case "dedupe":
             let id = try reader.string()
             guard Store.Limits.isDedupeID(id) else {
-                throw invalid(name, "has 1 to \(Store.Limits.dedupeBytes) bytes")
+                throw invalid(name, "must be 1 to \(Store.Limits.dedupeBytes) bytes")
             }
             task.dedupe = id
         default:
             let own = try text(name, &reader)
-            guard TaskID(own) == nil else { throw invalid(name, "is '\(own)', which is an id") }
+            guard TaskID(own) == nil else { throw invalid(name, "'\(own)' must not look like a task id") }
             self.name = own
         }
     }
@@ -191,7 +192,7 @@ struct TaskReader {
     private func text(_ field: String, _ reader: inout JSONReader) throws -> String {
         let name = try reader.string()
         guard Store.Limits.isName(name) else {
-            throw invalid(field, "is a name of 1 to \(Store.Limits.nameBytes) bytes")
+            throw invalid(field, "must be a name of 1 to \(Store.Limits.nameBytes) bytes")
         }
         return name
     }
@@ -206,7 +207,7 @@ struct TaskReader {
             }
         guard payload.count <= most else {
             throw Problem(
-                .contentTooLarge, "a payload here has up to \(most) bytes, this one has \(payload.count)")
+                .contentTooLarge, "the payload must be at most \(most) bytes; this one has \(payload.count)")
         }
         return payload
     }
@@ -216,7 +217,7 @@ struct TaskReader {
         try reader.beginArray()
         while try reader.nextElement() {
             guard labels.count < Store.Limits.taskLabels else {
-                throw invalid("labels", "are up to \(Store.Limits.taskLabels)")
+                throw invalid("labels", "may have at most \(Store.Limits.taskLabels) entries")
             }
             labels.insert(try text("labels", &reader))
         }
@@ -230,14 +231,14 @@ struct TaskReader {
             let text = try reader.string()
             let most = Store.Limits.taskDependencies
             guard ids.count + afterNames.count < most else {
-                throw invalid("after", "names up to \(most) tasks")
+                throw invalid("after", "may name at most \(most) tasks")
             }
             if let id = TaskID(text) {
                 ids.insert(id)
             } else if case .listed = place {
                 afterNames.append(text)
             } else {
-                throw invalid("after", "is up to \(most) ids of tasks, as in t-7")
+                throw invalid("after", "must be a list of at most \(most) task ids, such as t-7")
             }
         }
         task.after = ids.sorted()

@@ -1,15 +1,15 @@
-// The results of a job's parts, which are JSON, and how they become one. They are passed on as they were
-// sent, so that no number loses a digit.
+// The JSON results of a job's parts, and how they are combined. They are kept as they were sent, so that no
+// number loses precision.
 
 import JSON
 import Store
 
-/// A result of a part, as it was sent, without white space around it.
+/// A part's result as it was sent, without surrounding white space.
 struct PartResult {
     let part: UInt32
     let json: [UInt8]
 
-    /// Reads what a worker sent: what kind of JSON it is, and the value alone.
+    /// Validates a worker's result and returns its JSON type and the trimmed value.
     static func read(_ body: [UInt8]) throws(JSONError) -> (kind: ResultKind, json: [UInt8]) {
         var reader = try JSONReader(body)
         let next = try reader.peek()
@@ -28,8 +28,7 @@ struct PartResult {
 }
 
 extension Combination {
-    /// What the results come to, which are in the order of the parts, of a job with so many parts. There has
-    /// to be one at least.
+    /// Combines the results of a job with `count` parts. `results` must be in part order and not empty.
     func combine(_ results: [PartResult], of count: UInt32) throws(JSONError) -> [UInt8] {
         switch self {
         case .sum:
@@ -54,7 +53,7 @@ extension Combination {
         }
     }
 
-    /// The first result that no other one comes before.
+    /// Returns the first result that is smallest according to `comesBefore`.
     private static func extreme(
         _ results: [PartResult], _ comesBefore: (ExactNumber, ExactNumber) -> Bool
     ) -> [UInt8] {
@@ -66,7 +65,7 @@ extension Combination {
         return best?.json ?? Array("null".utf8)
     }
 
-    /// Texts or arrays, which a job does not have both of: what is between their first and last bytes.
+    /// Concatenates strings or arrays (a job never has both) by joining the bytes between their delimiters.
     private static func joined(_ results: [PartResult]) -> [UInt8] {
         guard results.first?.json.first == UInt8(ascii: "[") else {
             return [UInt8(ascii: "\"")] + results.flatMap { $0.json.dropFirst().dropLast() }
@@ -108,7 +107,7 @@ extension Combination {
         return json.take()
     }
 
-    /// The value that most results have; of several that have as many, the one that comes first.
+    /// Returns the most frequent result; on a tie, the first.
     private static func elected(_ results: [PartResult]) throws(JSONError) -> [UInt8] {
         var candidates: [(votes: Int, json: [UInt8])] = []
         var places: [[UInt8]: Int] = [:]
@@ -127,8 +126,8 @@ extension Combination {
         return candidates.first { $0.votes == most }?.json ?? Array("null".utf8)
     }
 
-    /// Writes a value so that equal ones are the same bytes: 1.0 is 1, members are sorted, and it matters not
-    /// how a character was escaped.
+    /// Writes a value in canonical form, so that equal values have equal bytes: 1.0 equals 1, members are
+    /// sorted, and escapes are normalised.
     private static func write(
         _ reader: inout JSONReader, plainly plain: inout JSONWriter
     ) throws(JSONError) {

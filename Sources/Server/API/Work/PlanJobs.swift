@@ -1,24 +1,24 @@
-// Plans for jobs and their parts.
+// Parsing of requests for jobs and their parts.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-/// How the answer to a request about a job is told.
+/// The request details needed to render or retry a job write.
 struct JobForm: Sendable {
-    /// What a claim asks for.
+    /// The parameters of a claim.
     struct Claim: Sendable {
         var job: JobID
         var worker: String
         var wait: Instant.Span?
     }
 
-    /// Nil for everything but claims.
+    /// Nil unless the request is a claim.
     var claim: Claim?
 }
 
-/// A question about jobs.
+/// A query for one job or a page of jobs.
 public struct JobQuery: Sendable {
     enum Target: Sendable {
         case one(JobID)
@@ -29,13 +29,13 @@ public struct JobQuery: Sendable {
 
     let target: Target
     let limit: Int
-    /// Only those after this one.
+    /// Lists only jobs after this ID.
     let after: String?
     let link: PageLink
 }
 
 extension NativeAPI {
-    /// `POST /jobs`: the body says what there is to do, and how the results become one.
+    /// Plans `POST /jobs`, whose body specifies the parts and how to combine their results.
     func planBeginJob(_ asked: Asked) throws(Problem) -> Plan {
         try expectJSON(asked.request)
         return .write(try job(BeginJob(try JobReader.read(asked.request.body)), asked))
@@ -49,10 +49,10 @@ extension NativeAPI {
         return .write(try job(ClaimPart(id, worker: claim.worker), asked, JobForm(claim: claim)))
     }
 
-    /// `POST /jobs/{job}/parts/{part}` and what is below it: what the holder of a claim says.
+    /// Plans `POST /jobs/{job}/parts/{part}` and its subpaths, by which a worker reports on its claim.
     func planPartReport(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
         let (id, part) = (try jobID(asked), try partNumber(asked))
-        let token = try asked.parameters.demandedNumber(.token, "what the claim said")
+        let token = try asked.parameters.demandedNumber(.token, "the token from the claim")
         let body = asked.request.body
         switch route {
         case .completePart:
@@ -61,7 +61,7 @@ extension NativeAPI {
                 result = try PartResult.read(body)
             } catch {
                 throw Problem(
-                    .badJSON, "a result is JSON, null if there is none to tell: \(error.description)"
+                    .badJSON, "a result must be JSON (null if there is none): \(error.description)"
                 ).with("offset", .number(UInt64(error.offset)))
             }
             try limit(result.json.count, to: Store.Limits.partResultBytes, "a result")
@@ -102,28 +102,29 @@ extension NativeAPI {
     }
 
     private func jobID(_ asked: Asked) throws(Problem) -> JobID {
-        let text = try asked.name("id of a job")
+        let text = try asked.name("job id")
         guard let id = JobID(text) else {
-            throw Problem(.badRequest, "a job's id is j- and a number, not '\(readable(text.utf8))'")
+            throw Problem(
+                .badRequest, "a job id must be j- followed by a number, not '\(readable(text.utf8))'")
         }
         return id
     }
 
     private func partNumber(_ asked: Asked) throws(Problem) -> UInt32 {
-        let text = try asked.secondName("number of a part")
+        let text = try asked.secondName("part number")
         guard let number = UInt32(text), text == "\(number)" else {
-            throw Problem(.badRequest, "a part is a number from 0, not '\(readable(text.utf8))'")
+            throw Problem(.badRequest, "a part must be a number from 0, not '\(readable(text.utf8))'")
         }
         return number
     }
 
     private func limit(_ count: Int, to most: Int, _ what: String) throws(Problem) {
         guard count > most else { return }
-        throw Problem(.contentTooLarge, "\(what) has up to \(most) bytes, this one has \(count)")
+        throw Problem(.contentTooLarge, "\(what) must be at most \(most) bytes; this one has \(count)")
     }
 }
 
-/// Reads what a new job is.
+/// Parses a new job.
 private struct JobReader {
     private static let names = [
         "parts", "split", "combine", "quorum", "timeout_ms", "backup_after_ms", "max_attempts",
@@ -152,15 +153,15 @@ private struct JobReader {
         return try reading.job()
     }
 
-    /// What was read, if it makes sense together.
+    /// Validates the parsed fields and returns the job.
     private func job() throws(Problem) -> NewJob {
         guard let parts else {
-            throw Problem.invalid("parts", "is missing: a list of what there is to do, or split")
+            throw Problem.invalid("parts", "is missing: set it to a list of work items, or set split")
         }
         let count = parts.count
-        guard count > 0 else { throw Problem.invalid("parts", "is empty: there is nothing to do") }
+        guard count > 0 else { throw Problem.invalid("parts", "must not be empty") }
         guard count <= Store.Limits.jobParts else {
-            throw Problem.invalid("parts", "would be \(count), up to \(Store.Limits.jobParts) may be")
+            throw Problem.invalid("parts", "would number \(count), but the limit is \(Store.Limits.jobParts)")
         }
         var job = NewJob(parts)
         switch quorum {
@@ -168,7 +169,8 @@ private struct JobReader {
         case .majority: job.quorum = UInt32(count / 2 + 1)
         case .number(let number):
             guard 1...Int64(count) ~= number else {
-                throw Problem.invalid("quorum", "is \(number), of \(count) parts")
+                throw Problem.invalid(
+                    "quorum", "must be from 1 to the number of parts (\(count)), not \(number)")
             }
             job.quorum = UInt32(number)
         }
@@ -183,21 +185,21 @@ private struct JobReader {
         func number(from least: Int64, to most: Int64) throws -> Int64 {
             let number = try reader.int64()
             guard least...most ~= number else {
-                throw Problem.invalid(name, "is from \(least) to \(most)")
+                throw Problem.invalid(name, "must be from \(least) to \(most)")
             }
             return number
         }
         switch name {
         case "parts", "split":
             guard parts == nil else {
-                throw Problem.invalid(name, "and the other one of parts and split exclude each other")
+                throw Problem.invalid(name, "is not allowed here: parts and split are mutually exclusive")
             }
             parts = name == "parts" ? try Self.list(&reader) : try Self.range(&reader)
         case "combine":
             let text = try reader.string()
             guard let found = Combination(name: text) else {
                 let names = Combination.allCases.map(\.name).joined(separator: ", ")
-                throw Problem.invalid(name, "is one of \(names), not '\(readable(text.utf8))'")
+                throw Problem.invalid(name, "must be one of \(names), not '\(readable(text.utf8))'")
             }
             combination = found
         case "quorum":
@@ -205,7 +207,7 @@ private struct JobReader {
             switch try reader.string() {
             case "all": quorum = .all
             case "majority": quorum = .majority
-            default: throw Problem.invalid(name, "is all, majority or a number of parts")
+            default: throw Problem.invalid(name, "must be all, majority or a number of parts")
             }
         case "timeout_ms": timeout = try number(from: 1, to: Store.Limits.queueMilliseconds)
         case "backup_after_ms": backupAfter = try number(from: 1, to: Store.Limits.queueMilliseconds)
@@ -215,7 +217,7 @@ private struct JobReader {
         }
     }
 
-    /// Any JSON values, each as it was sent.
+    /// Parses a list of arbitrary JSON values, keeping each as it was sent.
     private static func list(_ reader: inout JSONReader) throws -> NewJob.Parts {
         var (parts, byteCount): ([[UInt8]], Int) = ([], 0)
         try reader.beginArray()
@@ -223,12 +225,12 @@ private struct JobReader {
             let part = try reader.raw()
             byteCount += part.count
             guard parts.count < Store.Limits.jobParts else {
-                throw Problem.invalid("parts", "are up to \(Store.Limits.jobParts)")
+                throw Problem.invalid("parts", "may have at most \(Store.Limits.jobParts) entries")
             }
             guard byteCount <= Store.Limits.jobPayloadBytes else {
                 throw Problem(
                     .contentTooLarge,
-                    "the parts of a job have up to \(Store.Limits.jobPayloadBytes) bytes together")
+                    "the parts of a job must total at most \(Store.Limits.jobPayloadBytes) bytes")
             }
             parts.append(part)
         }
@@ -244,16 +246,16 @@ private struct JobReader {
             case "range":
                 try reader.beginArray()
                 while ends.count < 3, try reader.nextElement() { ends.append(try reader.int64()) }
-                guard ends.count == 2 else { throw Problem.invalid("split.range", "has two numbers") }
+                guard ends.count == 2 else { throw Problem.invalid("split.range", "must have two numbers") }
             case "size": size = try reader.uint64()
             default: throw Problem.unknownMember(name, under: "split.", among: ["range", "size"])
             }
         }
         guard ends.count == 2 else { throw Problem.invalid("split.range", "is missing") }
-        guard size > 0 else { throw Problem.invalid("split.size", "is at least 1") }
+        guard size > 0 else { throw Problem.invalid("split.size", "must be at least 1") }
         guard let range = SplitRange(from: ends[0], to: ends[1], size: size) else {
             throw Problem.invalid(
-                "split.range", "is empty: from \(ends[0]) on, and before \(ends[1]), there is no number")
+                "split.range", "is empty: its start, \(ends[0]), must be less than its end, \(ends[1])")
         }
         return .range(range)
     }

@@ -1,4 +1,4 @@
-// Schedules: what may be asked of them, and how they are shown.
+// Schedule requests and their responses.
 
 import HTTP
 import JSON
@@ -23,13 +23,13 @@ extension NativeAPI {
         case .fieldCount(let count):
             .invalid(
                 "cron",
-                "has the five fields minute, hour, day of month, month and day of week, not \(count)")
-        case .field(let field, let reason): .invalid("cron", "has a wrong \(field.rawValue): \(reason)")
+                "must have five fields (minute, hour, day of month, month and day of week), not \(count)")
+        case .field(let field, let reason): .invalid("cron", "has an invalid \(field.rawValue): \(reason)")
         case .word(let word):
             .invalid(
                 "cron",
-                "'\(readable(word.utf8))' is none of @hourly, @daily, @midnight, @weekly, @monthly, @yearly "
-                    + "and @annually")
+                "'\(readable(word.utf8))' is not one of @hourly, @daily, @midnight, @weekly, @monthly, "
+                    + "@yearly and @annually")
         case .neverFires: Problem(.neverFires, "there is no such day in any year")
         }
     }
@@ -38,7 +38,7 @@ extension NativeAPI {
 extension SchedulePlan {
     private static let names = ["cron", "task", "overlap"]
 
-    /// Reads `{"cron":…,"task":{…},"overlap":…}`.
+    /// Parses `{"cron":…,"task":{…},"overlap":…}`.
     fileprivate init(json: [UInt8]) throws(Problem) {
         var (text, skips): (String?, Bool) = (nil, false)
         var task = TaskReader(.scheduled)
@@ -52,7 +52,7 @@ extension SchedulePlan {
                 case "overlap":
                     let choice = try reader.string()
                     guard ["skip", "allow"].contains(choice) else {
-                        throw Problem.invalid("overlap", "is skip or allow")
+                        throw Problem.invalid("overlap", "must be skip or allow")
                     }
                     skips = choice == "skip"
                 default: throw Problem.unknownMember(name, among: Self.names)
@@ -62,7 +62,7 @@ extension SchedulePlan {
         } catch { throw Problem(reading: error) }
         guard let text else { throw Problem.invalid("cron", "is missing") }
         guard text.utf8.count <= Store.Limits.cronBytes else {
-            throw Problem.invalid("cron", "has up to \(Store.Limits.cronBytes) bytes")
+            throw Problem.invalid("cron", "must be at most \(Store.Limits.cronBytes) bytes")
         }
         let times: Cron
         do throws(Cron.Mistake) { times = try Cron(text) } catch { throw NativeAPI.problem(error) }
@@ -70,7 +70,7 @@ extension SchedulePlan {
     }
 }
 
-// MARK: - Answers
+// MARK: - Responses
 
 extension NativeAPI {
     func renderSchedules(

@@ -1,13 +1,13 @@
-// Plans for tasks and workers.
+// Parsing of task and worker requests.
 
 import HTTP
 import JSON
 import Primitives
 import Store
 
-/// How the answer to a request about a task is told.
+/// The request details needed to render or retry a task write.
 struct TaskForm: Sendable {
-    /// What a claim asks for, and whether it comes as a list.
+    /// The parameters of a claim, and whether its response is a list.
     struct Claim: Sendable {
         var worker: String
         var kinds: [String]
@@ -15,13 +15,13 @@ struct TaskForm: Sendable {
         var wait: Instant.Span?
     }
 
-    /// Nil for everything but claims.
+    /// Nil unless the request is a claim.
     var claim: Claim?
-    /// What the client calls the tasks of a list.
+    /// The client's names for the tasks of a batch.
     var names: [String?] = []
 }
 
-/// A question about tasks or workers.
+/// A query for tasks, workers or schedules.
 public struct TaskQuery: Sendable {
     enum Target: Sendable {
         case one(TaskID)
@@ -37,13 +37,13 @@ public struct TaskQuery: Sendable {
 
     let target: Target
     let limit: Int
-    /// Only those after this one.
+    /// Lists only items after this ID or name.
     let after: String?
     let link: PageLink
 }
 
 extension NativeAPI {
-    /// `POST /tasks`: the body says what is to be done, once or in a list.
+    /// Plans `POST /tasks`, whose body is one task or a batch.
     func planAddTask(_ asked: Asked) throws(Problem) -> Plan {
         try expectJSON(asked.request)
         switch try NewTasks(asked.request.body) {
@@ -67,15 +67,15 @@ extension NativeAPI {
             try write(.operation(.act(action)), .task(TaskForm(claim: claim)), asked))
     }
 
-    /// `POST /tasks/{task}/…`: what the holder of a claim says.
+    /// Plans `POST /tasks/{task}/…`, by which a worker reports on its claim.
     func planTaskReport(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
         let (id, parameters) = (try taskID(asked), asked.parameters)
-        let token = try parameters.demandedNumber(.token, "what the claim said")
+        let token = try parameters.demandedNumber(.token, "the token from the claim")
         let body = asked.request.body
         let most = route == .completeTask ? Store.Limits.taskResultBytes : Store.Limits.taskNoteBytes
         guard body.count <= most else {
             throw Problem(
-                .contentTooLarge, "what is said here has up to \(most) bytes, this has \(body.count)")
+                .contentTooLarge, "the body must be at most \(most) bytes; this one has \(body.count)")
         }
         let action: any TaskAction =
             switch route {
@@ -115,7 +115,7 @@ extension NativeAPI {
         .write(try task(RemoveWorker(worker: try thing("worker", asked)), asked))
     }
 
-    /// `GET` of tasks, workers and schedules, and of one of them.
+    /// Plans the `GET` routes of tasks, workers and schedules.
     func planTasks(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
         let parameters = asked.parameters
         let target: TaskQuery.Target
@@ -132,7 +132,7 @@ extension NativeAPI {
             }
             guard let state = TaskState(rawValue: text), state != .absent else {
                 let states = TaskState.allCases.dropFirst().map(\.rawValue).joined(separator: ", ")
-                throw parameters.bad(.state, Array(text.utf8), "is one of \(states)")
+                throw parameters.bad(.state, Array(text.utf8), "must be one of \(states)")
             }
             target = .all(state: state, kind: kind)
         }
@@ -158,14 +158,15 @@ extension NativeAPI {
     }
 
     private func taskID(_ asked: Asked) throws(Problem) -> TaskID {
-        let text = try asked.name("id of a task")
+        let text = try asked.name("task id")
         guard let id = TaskID(text) else {
-            throw Problem(.badRequest, "a task's id is t- and a number, not '\(readable(text.utf8))'")
+            throw Problem(
+                .badRequest, "a task id must be t- followed by a number, not '\(readable(text.utf8))'")
         }
         return id
     }
 
-    /// Names between commas, sorted, each once.
+    /// Parses comma-separated names, and returns them sorted and without duplicates.
     private func names(
         _ name: Parameter, _ parameters: Parameters, most: Int
     ) throws(Problem) -> [String] {
@@ -173,7 +174,7 @@ extension NativeAPI {
         let names = Set(text.split(separator: ",", omittingEmptySubsequences: false).map(String.init))
         guard names.count <= most, names.allSatisfy(Store.Limits.isName) else {
             throw parameters.bad(
-                name, Array(text.utf8), "is up to \(most) names of 1 to 255 bytes between commas")
+                name, Array(text.utf8), "must be at most \(most) comma-separated names of 1 to 255 bytes")
         }
         return names.sorted()
     }

@@ -1,4 +1,4 @@
-// Answers about jobs and their parts.
+// Responses about jobs and their parts.
 
 import HTTP
 import JSON
@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 extension NativeAPI {
-    /// Why nothing was changed about jobs, as a problem.
+    /// Converts a rejected job operation to a problem.
     static func problem(_ refusal: JobRefusal) -> Problem {
         func about(_ code: ProblemCode, _ id: JobID, _ part: UInt32?, _ detail: String) -> Problem {
             let problem = Problem(code, detail).with("job", .text(id.description))
@@ -14,16 +14,18 @@ extension NativeAPI {
         }
         switch refusal {
         case .notFound(let id):
-            return about(.jobNotFound, id, nil, "there is no job \(id), or it was forgotten")
+            return about(
+                .jobNotFound, id, nil, "there is no job \(id); it may have finished and been removed")
         case .partNotFound(let id, let part, let count):
             return about(.partNotFound, id, part, "\(id) has parts from 0 to \(count - 1)")
         case .notHolder(let id, let part, let token):
             return about(.notHolder, id, part, "part \(part) of \(id) is not claimed with token \(token)")
         case .partDone(let id, let part):
             return about(
-                .partDone, id, part, "part \(part) of \(id) was done by another claim; that result stays")
+                .partDone, id, part,
+                "part \(part) of \(id) was completed under another claim, whose result is kept")
         case .finished(let id, let state):
-            return about(.jobFinished, id, nil, "\(id) is \(state) already").with("state", .text(state))
+            return about(.jobFinished, id, nil, "\(id) is already \(state)").with("state", .text(state))
         case .unsuited(let id, let part, let combination, let kind):
             let wanted =
                 switch combination {
@@ -33,14 +35,15 @@ extension NativeAPI {
                 case .count, .vote, .none: "any JSON"
                 }
             return about(
-                .unsuitedResult, id, part, "\(combination.name) takes \(wanted), this is \(kind.text)")
+                .unsuitedResult, id, part,
+                "\(combination.name) needs \(wanted), but the result is \(kind.text)")
         case .tooLong(let id, let most):
             return about(
                 .contentTooLarge, id, nil,
-                "parts and results of a job have up to \(most) bytes together: put long ones under keys, and "
-                    + "give their names as results")
+                "a job's parts and results must total at most \(most) bytes; store large results under "
+                    + "keys and return the key names")
         case .tooMany(let count):
-            return Problem(.quotaExceeded, "\(count) jobs are running, as many as may be")
+            return Problem(.quotaExceeded, "the limit of \(count) running jobs has been reached")
         }
     }
 }
@@ -52,7 +55,7 @@ extension ResultKind {
         case .text: "a string"
         case .array: "an array"
         case .object: "an object"
-        case .other: "null, true, false or a number beyond that"
+        case .other: "null, true, false or a number out of range"
         }
     }
 }
@@ -116,7 +119,7 @@ extension NativeAPI {
         return response
     }
 
-    // MARK: - Questions
+    // MARK: - Queries
 
     func render(
         _ query: JobQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext,
@@ -143,7 +146,7 @@ extension NativeAPI {
             if mayWait, job.isRunning { return .wait }
             var results: [PartResult] = []
             keyspace.forEachResult(of: id) { results.append(PartResult(part: $0, json: $1)) }
-            // They were found to be JSON when they came.
+            // The results were validated as JSON when they were submitted.
             let combined =
                 results.isEmpty ? nil : try? job.combination.combine(results, of: job.count)
             return .answer(

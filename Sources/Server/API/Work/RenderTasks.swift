@@ -1,4 +1,4 @@
-// Answers about tasks and workers.
+// Responses about tasks and workers.
 
 import HTTP
 import JSON
@@ -6,34 +6,34 @@ import Primitives
 import Store
 
 extension NativeAPI {
-    /// Why nothing was changed about tasks, as a problem.
+    /// Converts a rejected task operation to a problem.
     static func problem(_ refusal: TaskRefusal) -> Problem {
         switch refusal {
         case .notFound(let id):
-            Problem(.taskNotFound, "there is no task \(id), or it was forgotten")
+            Problem(.taskNotFound, "there is no task \(id); it may have finished and been removed")
                 .with("task", .text(id.description))
         case .notHolder(let id, let token):
-            Problem(.notHolder, "\(id) is not claimed, or not with token \(token)")
+            Problem(.notHolder, "\(id) is not claimed with token \(token)")
                 .with("task", .text(id.description))
         case .finished(let id, let state):
-            Problem(.taskFinished, "\(id) is \(state.rawValue) already")
+            Problem(.taskFinished, "\(id) is already \(state.rawValue)")
                 .with("task", .text(id.description)).with("state", .text(state.rawValue))
-        case .unknownDependency(let id): .invalid("after", "names \(id), which is no task that is known")
+        case .unknownDependency(let id): .invalid("after", "names the unknown task \(id)")
         case .tooLate: .invalid("run_at", "is more than a year ahead")
         case .tooMany(let count):
-            Problem(.quotaExceeded, "\(count) tasks are unfinished, as many as may be")
+            Problem(.quotaExceeded, "the limit of \(count) unfinished tasks has been reached")
         case .tooManyLanes(let count):
             Problem(
                 .quotaExceeded,
-                "unfinished tasks have \(count) different kinds and sets of labels, as many as may be")
+                "unfinished tasks have reached the limit of \(count) combinations of kind and labels")
         case .workerNotFound(let name):
             Problem(.workerNotFound, "there is no worker '\(name)'").with("worker", .text(name))
         case .tooManyWorkers(let count):
-            Problem(.quotaExceeded, "there are \(count) workers, as many as may be")
+            Problem(.quotaExceeded, "the limit of \(count) workers has been reached")
         case .scheduleNotFound(let name):
             Problem(.scheduleNotFound, "there is no schedule '\(name)'").with("schedule", .text(name))
         case .tooManySchedules(let count):
-            Problem(.quotaExceeded, "there are \(count) schedules, as many as may be")
+            Problem(.quotaExceeded, "the limit of \(count) schedules has been reached")
         case .neverFires: problem(Cron.Mistake.neverFires)
         }
     }
@@ -141,7 +141,7 @@ extension NativeAPI {
         json.endObject()
     }
 
-    // MARK: - Questions
+    // MARK: - Queries
 
     func render(
         _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext,

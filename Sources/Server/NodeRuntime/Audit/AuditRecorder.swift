@@ -36,7 +36,7 @@ final class AuditRecorder: LoopComponent {
         let problem = response.problem
         guard request.asked.isChange || problem?.isRefusal == true else { return }
         var record = makeRecord(of: request)
-        // Browsers are refused in a stream, whose status says nothing.
+        // Browsers get a rejection inside an event stream, whose HTTP status does not show it.
         record.status = problem?.status ?? response.status
         record.problem = problem
         if record.requestID == nil, request.asked.isChange {
@@ -45,13 +45,13 @@ final class AuditRecorder: LoopComponent {
         append(record)
     }
 
-    /// The client is gone. What it asked for may be done all the same.
+    /// Records that the client disconnected. Its write may still be applied.
     private func recordDisconnect(of handle: RequestHandle) {
         guard let request = inFlight.end(handle), request.asked.isChange else { return }
         append(makeRecord(of: request))
     }
 
-    /// An answer that has begun is ended, since its client has lost a right.
+    /// Records that a streaming response was terminated because its client lost a permission.
     func recordRevocation(of handle: RequestHandle, _ problem: ProblemCode) {
         guard let request = inFlight.last(on: handle), request.hasEnded else { return }
         var record = makeRecord(of: request)
@@ -77,7 +77,7 @@ final class AuditRecorder: LoopComponent {
         streams.stir(.audit)
     }
 
-    /// Requests that were refused before their bodies were read.
+    /// Records the requests that were rejected before their bodies were read.
     private func recordEarlyRejections() {
         for rejection in gate.takeRefusals() {
             var record = makeRecord(of: rejection.request, from: rejection.visitor)
@@ -86,7 +86,7 @@ final class AuditRecorder: LoopComponent {
         }
     }
 
-    /// Gives the file what this turn has brought.
+    /// Queues this turn's records for the audit file.
     private func flush() {
         let count = auditTrail.placed
         auditTrail.endFloods(at: wall)

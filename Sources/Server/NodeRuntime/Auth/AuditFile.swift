@@ -1,5 +1,5 @@
-// The record of who asked for what as a file. A thread of its own writes it: a disk that is full, slow or
-// gone costs lines, which are counted, and never a request.
+// The audit log file. A dedicated thread writes it, so a full, slow or missing disk drops records (which are
+// counted) but never delays a request.
 import API
 import Glibc
 import Platform
@@ -7,32 +7,32 @@ import Primitives
 import Synchronization
 import WatchProtocol
 
-/// Where a node writes down who asked it for what.
+/// The path and rotation settings of a node's audit log.
 public struct AuditLog: Sendable {
-    /// The file.
+    /// The path of the file.
     public let path: String
-    /// A file that has come to so many bytes gets a number, and a new one is begun.
+    /// The size in bytes at which the file is rotated.
     public let bytes: Int
-    /// So many with numbers are kept; 1 is the newest of them.
+    /// The number of rotated files to keep. The suffix `.1` marks the newest.
     public let older: Int
 
-    /// Writes to this file.
+    /// Creates the settings for an audit log at `path`.
     public init(path: String, bytes: Int = 64 << 20, older: Int = 4) {
         (self.path, self.bytes, self.older) = (path, bytes, older)
     }
 }
 
-/// The way to the file.
+/// The node loop's handle to the audit writer thread.
 final class AuditFile: Sendable {
     fileprivate enum Command: Sendable {
         case write(AuditRecord)
         case reopen, stop
     }
 
-    /// What the node and the thread share.
+    /// State shared by the node loop and the writer thread.
     fileprivate final class Queue: Sendable {
         let records: Mailbox<Command>
-        /// How many records the file has not taken.
+        /// The number of records that were dropped.
         let lost = Atomic<UInt64>(0)
         let hasEnded = Atomic<Bool>(false)
 
@@ -41,7 +41,7 @@ final class AuditFile: Sendable {
 
     private let queue: Queue
 
-    /// Opens the file, or says why that can't be. `report` is told when it can't be written to later.
+    /// Opens the file and starts the writer thread. Later write errors go to `report`.
     init(
         _ log: AuditLog, _ api: NativeAPI, capacity: Int = 16_384,
         report: @escaping @Sendable (NodeNews) -> Void
@@ -57,10 +57,10 @@ final class AuditFile: Sendable {
         }
     }
 
-    /// How many records are missing in the file.
+    /// The number of records that are missing from the file.
     var lost: UInt64 { queue.lost.load(ordering: .relaxed) }
 
-    /// Has records written, or counts those for which there is no room.
+    /// Queues records for writing. Records that do not fit in the queue are counted as lost.
     func post(_ records: [AuditRecord]) {
         let taken = queue.records.post(contentsOf: records.lazy.map { Command.write($0) })
         if taken < records.count { queue.lost.add(UInt64(records.count - taken), ordering: .relaxed) }
@@ -69,7 +69,7 @@ final class AuditFile: Sendable {
     /// Opens the path again after log rotation. If the queue is full, the next write does that.
     func reopen() { _ = queue.records.post(.reopen) }
 
-    /// Writes what there is, but no longer than a second.
+    /// Flushes the queued records and stops the thread, waiting at most one second.
     func stop() {
         let end = Clock.now() + .seconds(1)
         while !queue.records.post(.stop), Clock.now() < end { usleep(1_000) }
@@ -82,7 +82,7 @@ private struct OpenAuditFile: ~Copyable {
     let file: Descriptor
 
     init(_ path: String) throws(SystemError) {
-        // A pipe that nobody reads must not hold up the node's start.
+        // O_NONBLOCK keeps a pipe without a reader from blocking startup.
         let flags = O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
         let mode = FilePermissions.forFile(at: path)
         let file = Descriptor(owning: try attempt("open") { Glibc.open(path, flags, mode) })
@@ -93,7 +93,7 @@ private struct OpenAuditFile: ~Copyable {
         guard try file.lock() else { throw SystemError(code: EBUSY, call: "flock") }
         // logrotate may have created it.
         FilePermissions.closeToOthers(descriptor: number)
-        // What a process wrote last that was killed meanwhile may be half a line.
+        // A process that was killed during a write may have left a partial last line.
         let size = Int64(status.st_size)
         if size > 0, let last = try file.read(at: size - 1, count: 1).first, last != 10 {
             try attempt("write") { Glibc.write(number, "\n", 1) }
@@ -110,7 +110,7 @@ private struct OpenAuditFile: ~Copyable {
     var size: Int { Int(status.st_size) }
     var isDeleted: Bool { status.st_nlink == 0 }
 
-    /// Whether the path still leads to this file.
+    /// Whether the path still refers to this file.
     func isAt(_ path: String) -> Bool {
         var named = stat()
         let open = status
@@ -134,9 +134,9 @@ private struct OpenAuditFile: ~Copyable {
     }
 }
 
-/// The thread and what it owns.
+/// The audit writer thread and its state.
 private struct AuditWriter: ~Copyable {
-    /// Lines go out together, up to about so many bytes.
+    /// Lines are written in batches of about this many bytes.
     private static let pieceBytes = 64 << 10
 
     let log: AuditLog
@@ -146,7 +146,7 @@ private struct AuditWriter: ~Copyable {
     private var file: OpenAuditFile?
     private var lines: [UInt8] = []
     private var lineCount: UInt64 = 0
-    /// How many of the lost ones the file tells of.
+    /// The number of lost records that the file has already reported.
     private var toldLost: UInt64 = 0
     private var hasFailed = false
 
@@ -204,12 +204,14 @@ private struct AuditWriter: ~Copyable {
             try append()
             toldLost = lost
             if hasFailed {
-                report(.warning("\(log.path) is written again; it says how many lines are missing"))
+                report(
+                    .warning(
+                        "the audit log \(log.path) is writable again; it records how many lines were lost"))
             }
             hasFailed = false
         } catch {
             queue.lost.add(lineCount, ordering: .relaxed)
-            if !hasFailed { report(.warning("who asks for what is not written to \(log.path): \(error)")) }
+            if !hasFailed { report(.warning("cannot write the audit log \(log.path): \(error)")) }
             hasFailed = true
         }
     }
@@ -225,7 +227,8 @@ private struct AuditWriter: ~Copyable {
         do throws(SystemError) {
             try followPath()
         } catch {
-            // The node may lack permission to create the file. Until logrotate has, the renamed one serves.
+            // The node may lack permission to create the file. Keep using the renamed file until logrotate
+            // creates a new one.
             if error.code == ENOENT || file?.isDeleted == true { file = nil }
             guard let size = file?.size, size + lines.count <= log.bytes else { throw error }
         }
@@ -237,7 +240,7 @@ private struct AuditWriter: ~Copyable {
         try file?.append(lines)
     }
 
-    /// Gives the files their next numbers; the oldest is written over.
+    /// Increments the suffix of each rotated file, overwriting the oldest.
     private func shift() throws(SystemError) {
         for number in stride(from: log.older - 1, through: 0, by: -1) {
             let old = number == 0 ? log.path : "\(log.path).\(number)"

@@ -1,20 +1,20 @@
-// The newest requests that were to change something, and those that were refused.
+// The most recent mutating requests and rejected requests.
 import API
 import Primitives
 import Store
 import WatchProtocol
 
-/// What a node keeps in memory of who asked for what.
+/// The in-memory audit log.
 ///
-/// An object of the node loop's, and of nobody else. Refusals have room of their own, so that nobody can wipe
-/// out what he did by being refused often.
+/// Only the node loop uses it. Rejections have their own buffer, so that a client cannot erase the record of
+/// its changes by provoking many rejections.
 final class AuditTrail: FollowedLog {
-    /// Records of one kind, the oldest first.
+    /// A ring buffer of records of one kind, oldest first.
     private struct Shelf {
-        /// So many are kept, and about so many bytes of paths and names.
+        /// The maximum number of records, and the approximate maximum size of their paths and names.
         static let most = 5_000, mostBytes = 1 << 20
 
-        /// A ring, whose oldest record is at `head`. Its places are made when there is a first record.
+        /// The oldest record is at `head`. Allocated when the first record is added.
         private var places: [AuditRecord?] = []
         private var head = 0
         private(set) var count = 0
@@ -23,7 +23,7 @@ final class AuditTrail: FollowedLog {
 
         subscript(number: Int) -> AuditRecord {
             guard number < count, let record = places[(head + number) % Self.most] else {
-                preconditionFailure("there are \(count) records")
+                preconditionFailure("index out of range: the buffer has \(count) records")
             }
             return record
         }
@@ -46,7 +46,7 @@ final class AuditTrail: FollowedLog {
             count -= 1
         }
 
-        /// How many are not after this number: they come first.
+        /// Returns the number of records whose sequence number is at most `number`.
         func count(upTo number: UInt64) -> Int {
             var (low, high) = (0, count)
             while low < high {
@@ -57,27 +57,27 @@ final class AuditTrail: FollowedLog {
         }
     }
 
-    /// Refusals of one second to one address.
+    /// The rejections of one address within one second.
     private struct Flood {
-        /// So many are written down one by one: else whoever is refused often enough would fill the file, and
-        /// nothing else would be left there.
+        /// The maximum number that are recorded individually. Without it, one client's rejections could
+        /// displace everything else in the file.
         static let most = 20
 
         var count = 0
-        /// The newest of those that were only counted.
+        /// The newest rejection that was only counted.
         var last: AuditRecord?
     }
 
     static let topic = StreamTopic.audit
-    /// Another one for every process of the node.
+    /// Differs for each process of the node.
     private let process: UInt64
     private var changes = Shelf(), refusals = Shelf()
-    /// The refusals of this second, by address.
+    /// The rejections of the current second, by address.
     private var floods: [String: Flood] = [:]
     private var second: Int64 = 0
-    /// How many there ever were.
+    /// The total number of records ever appended.
     private(set) var placed: UInt64 = 0
-    /// Those of this turn, for the file; nil: there is none.
+    /// The records of this turn that are not yet queued for the file; nil if there is no audit file.
     private(set) var unwritten: [AuditRecord]?
 
     init(process: UInt64, isWritten: Bool) {
@@ -93,7 +93,7 @@ final class AuditTrail: FollowedLog {
         if count <= Flood.most { append(record) } else { floods[record.address]?.last = record }
     }
 
-    /// Once its second is over, writes down how many refusals were only counted.
+    /// At the end of each second, records how many rejections were only counted.
     func endFloods(at time: WallTime) {
         guard time.milliseconds / 1_000 != second else { return }
         second = time.milliseconds / 1_000
@@ -114,10 +114,10 @@ final class AuditTrail: FollowedLog {
         unwritten?.append(record)
     }
 
-    /// The file has them.
+    /// Clears the records that were queued for the file.
     func wasWritten() { unwritten?.removeAll(keepingCapacity: true) }
 
-    /// Where a stream begins that wants what came after this one, and whether that is known here.
+    /// Returns the position at which a stream resumes after `id`, and whether this process knows `id`.
     func place(after id: TransitionID?) -> (place: UInt64, isKnown: Bool) {
         guard let id else { return (0, true) }
         return id.process == process && id.number <= placed ? (id.number, true) : (0, false)
@@ -134,7 +134,7 @@ final class AuditTrail: FollowedLog {
         }
     }
 
-    /// The first `most` records after a place that a query asks for, in their order.
+    /// Returns the first `limit` matching records after a position, in order.
     func records(
         _ query: AuditQuery, after place: UInt64, most: Int
     ) -> (records: [AuditRecord], isCut: Bool) {
@@ -146,7 +146,7 @@ final class AuditTrail: FollowedLog {
         return (found, places.0 < changes.count || places.1 < refusals.count)
     }
 
-    /// The newest records that a query asks for, the oldest first.
+    /// Returns the newest matching records, oldest first.
     func newest(_ query: AuditQuery, most: Int) -> [AuditRecord] {
         var found: [AuditRecord] = []
         var (change, refusal) = (changes.count, refusals.count)

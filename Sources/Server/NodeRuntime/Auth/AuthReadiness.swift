@@ -3,7 +3,7 @@ import Primitives
 /// Decides what a node serves between its start and the first time a leader confirms its state. Until then
 /// authentication may have been enabled, or a token revoked, without the node knowing.
 struct AuthReadiness {
-    /// What the node knows about itself at the moment of a request.
+    /// The node's state when a request arrives.
     struct Situation {
         var appliedIndex: LogIndex
         var hasLeader: Bool
@@ -13,9 +13,9 @@ struct AuthReadiness {
     }
 
     enum Decision: Equatable {
-        /// Go on, with the users and permissions of the node's copy.
+        /// Serve the request, using the node's local copy of users and permissions.
         case serve
-        /// Ask the leader for its commit index, and wait for it at most so long.
+        /// Ask the leader for its commit index, and wait at most this long for it.
         case wait(Instant.Span)
         case reject
     }
@@ -24,28 +24,28 @@ struct AuthReadiness {
     static let statusWait = Instant.Span.seconds(1)
 
     private(set) var isConfirmed = false
-    /// The applied index at the start, if neither the state nor the rest of the log had any user.
+    /// The applied index at startup, if neither the state nor the rest of the log had any user.
     private var publicIndex: LogIndex?
-    /// Until then a leader may still be about to contact the node.
+    /// The end of the grace period in which a leader may still contact the node.
     private var graceEnd = Instant.never
 
-    /// A node whose copy may not be served unconfirmed.
+    /// For a node whose state must not be served before a leader confirms it.
     init() {}
 
-    /// A node that has started with a copy that every client could read when the node stopped.
+    /// For a node whose state was readable by every client when it stopped.
     init(publicIndex: LogIndex, graceEnd: Instant) {
         if publicIndex > .zero { (self.publicIndex, self.graceEnd) = (publicIndex, graceEnd) }
     }
 
     mutating func confirm() { isConfirmed = true }
 
-    /// Whether the node's copy may be shown. Without users and without a leader, a restarted node is no
-    /// different from one that is cut off.
+    /// Whether the node's state may be served. Without users and without a leader, a restarted node is no
+    /// different from a partitioned one.
     func servesData(_ situation: Situation) -> Bool {
         isConfirmed || hasPublicCopy(situation) && situation.now >= graceEnd
     }
 
-    /// Decides about a request; `timeout` is nil once it has waited.
+    /// Decides how to handle a request. `timeout` is nil if the request has already waited.
     func decide(isNodeStatus: Bool, timeout: Instant.Span?, _ situation: Situation) -> Decision {
         if servesData(situation) { return .serve }
         if isNodeStatus {

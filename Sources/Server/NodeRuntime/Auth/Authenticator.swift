@@ -13,7 +13,7 @@ import WAL
 import WatchProtocol
 import Watches
 
-/// A request of which it is not known yet whether it may be carried out.
+/// A request that has not been authorized yet.
 struct Asking {
     let request: Request
     let plan: Plan
@@ -71,18 +71,19 @@ final class Authenticator: EnvironmentAccess {
             else {
                 let reason =
                     transport.visitor(of: handle).certificate == nil
-                    ? "the request does not say who sends it"
-                    : "the request has no token, and its client certificate is not that of a user"
+                    ? "the request has no credentials"
+                    : "the request has no token, and its client certificate does not name a user"
                 return deny(pending, Self.unauthenticated(reason), on: handle)
             }
             inFlight.note(Principal(user: name), on: handle)
             return authorize(Principal(user: name), required, pending, on: handle, isFresh: isFresh)
         case .unreadable:
-            let reason = "Authorization is neither Bearer and a token nor Basic and a password"
+            let reason = "the Authorization header must be a Bearer token or Basic credentials"
             return deny(pending, Self.unauthenticated(reason), on: handle)
         case .token(MachineToken.id, let secret):
             guard machineToken?.isRight(secret) == true else {
-                let problem = Self.unauthenticated("the token was for another node, or another start of it")
+                let problem = Self.unauthenticated(
+                    "the recovery token is from another node, or from before this node restarted")
                 return deny(pending, problem, on: handle)
             }
             guard let name = core.node.replica.keyspace.access.firstAdministrator else {
@@ -94,13 +95,13 @@ final class Authenticator: EnvironmentAccess {
             let token = core.node.replica.keyspace.access.tokens[id]
             if let token { inFlight.note(Principal(user: token.user, token: id), on: handle) }
             guard let token, Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes) else {
-                let problem = Self.unauthenticated("there is no such token, or it has ended")
+                let problem = Self.unauthenticated("the token is unknown, revoked or expired")
                 return deny(pending, problem, on: handle, isFresh: isFresh)
             }
             return authorize(
                 Principal(user: token.user, token: id), required, pending, on: handle, isFresh: isFresh)
         case .password(let user, let password):
-            // Who is not known may have typed his password in the place of his name.
+            // An unknown name is not logged, because it may be a password typed into the wrong field.
             if core.node.replica.keyspace.access.users[user] != nil {
                 inFlight.note(Principal(user: user), on: handle)
             }
@@ -132,8 +133,8 @@ final class Authenticator: EnvironmentAccess {
         return true
     }
 
-    /// Whether a request may go on that has the same token as the one before it, while no right has changed.
-    /// Most are such. False: nothing was done.
+    /// The fast path for a request with the same token as the previous one, while permissions are unchanged.
+    /// Returns false, with no side effects, if it does not apply.
     func authorizeCached(
         _ request: Request, _ plan: Plan, _ route: RoutePlace, on handle: RequestHandle
     ) -> Bool {
@@ -152,13 +153,13 @@ final class Authenticator: EnvironmentAccess {
         return responder.api.needs(of: request, plan, on: route) { core.node.replica.keyspace.task($0)?.kind }
     }
 
-    /// Refuses a request, but only once this node knows of every user and right that there was when it came:
-    /// what was allowed a moment ago through another node is not refused here. Answers false.
+    /// Rejects a request, but only after this node has applied every auth change committed before the request
+    /// arrived, so that a permission just granted through another node is honoured. Always returns false.
     private func deny(
         _ pending: Asking, _ problem: Problem, on handle: RequestHandle, isFresh: Bool = true
     ) -> Bool {
         if isFresh {
-            // Who has no right to something is known all the same.
+            // A client that lacks a permission is still authenticated.
             let principal = problem.code == .permissionDenied ? inFlight[handle]?.who : nil
             guard rateLimits.admit(pending.request, on: nil, by: principal, handle) else { return false }
             let traits = responder.api.traits(of: pending.request)
@@ -176,7 +177,8 @@ final class Authenticator: EnvironmentAccess {
         core.step(.read(token: token, deadline: now + .seconds(5)))
     }
 
-    /// The node knows now what there was when the request came; or it can't, and goes by what it has.
+    /// Authorizes a request again after the node has caught up. If it could not catch up, it uses its local
+    /// state.
     func retry(_ pending: Asking, on handle: RequestHandle, failure: ProblemCode = .noLeader) {
         guard transport.isWaiting(handle),
             permissions.knowsAuthState || allowsBeforeCatchUp(pending, on: handle, after: failure),
@@ -188,7 +190,7 @@ final class Authenticator: EnvironmentAccess {
 
     private static func unauthenticated(_ reason: String) -> Problem { Problem(.unauthenticated, reason) }
 
-    /// Has a password checked; the request goes on after that.
+    /// Starts a password check. The request resumes when it finishes.
     private func verifyPassword(
         _ password: Sealed, of user: String, _ pending: Asking, on handle: RequestHandle
     ) {
@@ -209,12 +211,15 @@ final class Authenticator: EnvironmentAccess {
         _ = core.pending.remove(ticket)
         let detail =
             attempt == .tooMany
-            ? "\(KnownPasswords.mostFailures) wrong passwords came for this user within a minute"
+            ? """
+            \(KnownPasswords.mostFailures) wrong passwords were sent for this user within a minute; try \
+            again later
+            """
             : "too many passwords are being checked"
         responder.reject(handle, .rateLimited, responder.api.traits(of: pending.request), detail: detail)
     }
 
-    /// A password was hashed.
+    /// Handles the result of hashing a password.
     func finishHashing(_ result: PasswordResult, write: (SecretPlan, Sealed, RequestHandle) -> Void) {
         if let warning = result.warning { report(.warning(warning)) }
         let tickets = callers.passwords.end(result.ticket, isRight: result.isRight, at: now)
@@ -239,8 +244,8 @@ final class Authenticator: EnvironmentAccess {
         }
     }
 
-    /// The name in the certificate that a client has shown, which stands for the user who is called so. A
-    /// node is no user, though one may be called like it.
+    /// Returns the user name in the client's certificate. A node's certificate never identifies a user, even
+    /// one with the same name.
     private func certifiedName(of visitor: Visitor) -> String? {
         guard let certificate = visitor.certificate, !certificate.isNode else {
             return nil
@@ -248,7 +253,8 @@ final class Authenticator: EnvironmentAccess {
         return certificate.name
     }
 
-    /// The user that a request's head proves, as far as that is known without hashing a password.
+    /// Returns the user that a request's headers authenticate, if that can be determined without hashing a
+    /// password.
     func principal(inHeadOf request: Request, from visitor: Visitor) -> Principal? {
         let access = core.node.replica.keyspace.access
         switch responder.api.credentials(inHeadOf: request) {
@@ -269,8 +275,8 @@ final class Authenticator: EnvironmentAccess {
         }
     }
 
-    /// Whether a request may go on although the node does not know the auth state; else it was rejected, or
-    /// continues later. `failure` is why the leader could not be asked, once that was tried.
+    /// Returns whether a request may proceed although the node does not know the auth state; if not, it was
+    /// rejected or will resume later. `failure` is the error from an earlier attempt to reach the leader.
     func allowsBeforeCatchUp(
         _ pending: Asking, on handle: RequestHandle, after failure: ProblemCode? = nil
     ) -> Bool {
@@ -294,7 +300,7 @@ final class Authenticator: EnvironmentAccess {
         return false
     }
 
-    /// A client that can read the data directory has the node's copy anyway.
+    /// A client that can read the data directory has the node's state anyway.
     private func hasRecoveryToken(_ request: Request) -> Bool {
         guard case .token(MachineToken.id, let secret) = responder.api.credentials(inHeadOf: request) else {
             return false

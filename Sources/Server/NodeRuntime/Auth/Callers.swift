@@ -1,21 +1,21 @@
-// Who has a request under way on which connection, while rights count.
+// The authenticated caller of each request in flight, while authentication is enabled.
 import API
 import Cryptography
 import Primitives
 import Store
 
-/// Who sent the request under way on a connection, and what it needs for as long as it goes on.
+/// The caller of a request in flight, and the permissions that it must keep until the request ends.
 struct Caller {
-    /// He and his rights, as they were when he came.
+    /// The principal and its permissions when the request arrived.
     let known: KnownPrincipal
     var needs: [Need]
-    /// The keys that a watch or a long list was limited to, and by which permission.
+    /// The keys to which a watch or long listing was restricted, and the permission that selected them.
     var sight: (keys: Sight, right: Right)?
 
     var who: Principal { known.who }
 }
 
-/// A token as it was sent, and whose it is.
+/// A verified `Authorization` value and its principal.
 private final class GoodToken {
     let field: Sealed
     let known: KnownPrincipal
@@ -25,19 +25,19 @@ private final class GoodToken {
     }
 }
 
-/// Everybody who has a request under way, by the slot of his connection.
+/// The callers of all requests in flight, by connection slot.
 final class Callers {
     private var bySlot: [(generation: UInt32, caller: Caller)?] = []
-    /// The last good token that came in each slot.
+    /// The last verified token of each slot.
     private var tokens: [GoodToken?] = []
-    /// The same by whose they are, since rights changed last. A client has many connections, and one copy
-    /// for all of them stays in the processor's cache.
+    /// The same tokens by principal, since permissions last changed. A client has many connections, and one
+    /// shared copy stays in the CPU cache.
     private var shared: [Principal: GoodToken] = [:]
-    /// Up to which change of users and rights they were looked at.
+    /// The version of the auth state against which the callers were last checked.
     var version: UInt64 = 0 {
         didSet { if version != oldValue { shared = [:] } }
     }
-    /// When the first token ends by which one of them was recognised.
+    /// The earliest expiry of any caller's token.
     var nextEnd = Instant.never
     var passwords = KnownPasswords()
     /// Whether the node's copy of users and permissions can be relied on.
@@ -46,14 +46,14 @@ final class Callers {
     subscript(handle: RequestHandle) -> Caller? {
         get { has(handle) ? bySlot[Int(handle.slot)]?.caller : nil }
         set {
-            // The slot of a connection that is gone may be another one's by now.
+            // The slot of a closed connection may have been reused.
             guard newValue != nil || has(handle) else { return }
             while bySlot.count <= handle.slot { bySlot.append(nil) }
             bySlot[Int(handle.slot)] = newValue.map { (handle.generation, $0) }
         }
     }
 
-    /// Who has a request under way on a connection.
+    /// Returns the principal of the request in flight on a connection.
     func known(on handle: RequestHandle) -> KnownPrincipal? {
         has(handle) ? bySlot[Int(handle.slot)]?.caller.known : nil
     }
@@ -62,7 +62,7 @@ final class Callers {
         handle.slot < bySlot.count && bySlot[Int(handle.slot)]?.generation == handle.generation
     }
 
-    /// Somebody was recognised by a token in this `Authorization`.
+    /// Caches the principal that the token in this `Authorization` value authenticated.
     func remember(_ field: ArraySlice<UInt8>, of known: KnownPrincipal, on handle: RequestHandle) {
         let isShared = shared[known.who].map {
             $0.known.version == known.version && Secret.isSame(field, $0.field.bytes)
@@ -72,8 +72,8 @@ final class Callers {
         tokens[Int(handle.slot)] = shared[known.who]
     }
 
-    /// Who it was that sent the same `Authorization` last. A proxy sends those of many over one connection,
-    /// so how long this takes must tell nothing of the one before.
+    /// Returns the cached principal if the connection last sent the same `Authorization` value. The
+    /// comparison takes constant time, because a proxy sends many clients' tokens over one connection.
     func sender(of field: ArraySlice<UInt8>, on handle: RequestHandle) -> KnownPrincipal? {
         guard handle.slot < tokens.count, let last = tokens[Int(handle.slot)] else { return nil }
         return Secret.isSame(field, last.field.bytes) ? last.known : nil

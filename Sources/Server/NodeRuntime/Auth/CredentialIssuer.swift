@@ -30,12 +30,13 @@ final class CredentialIssuer: EnvironmentAccess {
         self.writes = writes
     }
 
-    /// Makes what a write needs that nobody may know.
+    /// Hashes the password or generates the token that a write needs.
     func issue(_ plan: SecretPlan, on handle: RequestHandle) {
         guard core.node.replica.keyspace.agreedLevel >= .users else {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
-        // Who was admitted without being known wants to be the first: nothing is hashed for others.
+        // An anonymous request can only be an attempt to create the first user. If one exists, reject it
+        // without hashing.
         if core.node.replica.keyspace.access.isFounded, callers[handle] == nil {
             return responder.send(
                 handle,

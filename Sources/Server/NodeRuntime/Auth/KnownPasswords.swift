@@ -1,27 +1,27 @@
 import Cryptography
-// Which passwords were shown lately: a right one is not hashed again for a minute, and who shows wrong ones
-// has to wait. What is kept of them is a digest with a key of this process.
+// A correct password is not hashed again for a minute, and wrong passwords are rate limited. Only a digest
+// with a per-process key is stored.
 import Primitives
 import Store
 
-/// What is known of passwords that were shown.
+/// Caches password checks and limits failed attempts.
 struct KnownPasswords {
-    /// What is to be done about one.
+    /// How to handle a login attempt.
     enum Standing {
-        /// It is the right one.
+        /// The password was recently verified.
         case right
-        /// It is being checked already.
+        /// The same password is already being checked.
         case underWay
-        /// It is to be checked.
+        /// The password must be checked.
         case new
-        /// Too many wrong ones came for this user from there.
+        /// Too many attempts for this user from this address have failed.
         case tooMany
     }
 
-    /// So many wrong ones are taken in a minute.
+    /// The maximum number of failed attempts per minute, for one user and address.
     static let mostFailures = 10
     static let memory = Instant.Span.seconds(60)
-    /// No more are remembered; the oldest go first.
+    /// The maximum number of entries in each table.
     private static let most = 10_000
 
     private struct Origin: Hashable { let user: String, address: String }
@@ -31,10 +31,10 @@ struct KnownPasswords {
     private let key = Secret.random(32)
     private var right: [[UInt8]: Instant] = [:]
     private var failures: [Origin: Failures] = [:]
-    /// Those that are being checked, by the ticket of the first request that showed them.
+    /// The checks in progress, by the ticket of the first request that sent the password.
     private var checks: [UInt64: Check] = [:]
     private var firstTickets: [[UInt8]: UInt64] = [:]
-    /// What the password of nobody is compared with, so that it takes as long as that of somebody.
+    /// The hash that is checked for an unknown user, so that the check takes as long as for a known one.
     let decoy = PasswordForm(salt: Secret.random(16), hash: Secret.random(32))
 
     private func mark(_ user: String, _ password: Sealed, _ form: Sealed?) -> [UInt8] {
@@ -46,12 +46,12 @@ struct KnownPasswords {
         return Secret.digest(text)
     }
 
-    /// Whether it was found to be right lately.
+    /// Whether the password was recently verified.
     func isRight(_ user: String, _ password: Sealed, _ form: Sealed?, at now: Instant) -> Bool {
         !right.isEmpty && right[mark(user, password, form)].map { now < $0 } ?? false
     }
 
-    /// Notes that a request shows a password.
+    /// Records a login attempt and returns how to handle it.
     mutating func show(
         _ user: String, _ password: Sealed, _ form: Sealed?, from address: String, ticket: UInt64,
         at now: Instant
@@ -66,7 +66,8 @@ struct KnownPasswords {
             return .underWay
         }
         guard failed.count < Self.mostFailures else { return .tooMany }
-        // It counts until it is known to be right: many at once are no way around that.
+        // The attempt counts as failed until it is verified, so that concurrent attempts cannot bypass the
+        // limit.
         failed.count += 1
         failures[origin] = failed
         if failures.count > Self.most { forgetFailures(at: now) }
@@ -75,7 +76,8 @@ struct KnownPasswords {
         return .new
     }
 
-    /// A check has ended, or could not begin: answers the tickets of all who waited for it.
+    /// Ends a check that has finished or could not start, and returns the tickets of the requests that waited
+    /// for it.
     mutating func end(_ ticket: UInt64, isRight: Bool, at now: Instant) -> [UInt64] {
         guard let check = checks.removeValue(forKey: ticket) else { return [] }
         firstTickets[check.mark] = nil

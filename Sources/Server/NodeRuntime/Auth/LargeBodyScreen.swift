@@ -35,7 +35,7 @@ final class LargeBodyScreen: LoopComponent {
         scheduler.on(.admission) { [self] in screen() }
     }
 
-    /// Looks at the credentials of requests whose bodies have grown large, before the rest is buffered.
+    /// Checks the credentials of requests with large bodies before the rest is buffered.
     private func screen() {
         for connection in http.takeLargeBodies() where unauthenticatedHead(on: connection) != nil {
             // The token may have been created a moment ago through another node.

@@ -3,15 +3,15 @@ import Cryptography
 import Platform
 import Store
 
-/// Lets in whoever can read the node's data folder, as an administrator, for as long as the node runs. He has
-/// all of the cluster's state anyway; and so nobody is locked out for good.
+/// Grants administrator access to any process that can read the node's data directory, for as long as the
+/// node runs. Such a process can read the whole state anyway, and this prevents a permanent lockout.
 struct MachineToken: Sendable {
-    /// No token of a user has such an id.
+    /// No user token has this ID.
     static let id = "machine"
 
     private let digest: [UInt8]
 
-    /// Makes a new one, and writes it into the folder.
+    /// Generates a token and writes it to the data directory.
     init(in folder: String) throws(SystemError) {
         let secret = hexadecimal(Secret.random(24))
         digest = Secret.digest(Array(secret.utf8))
@@ -27,6 +27,6 @@ struct MachineToken: Sendable {
 }
 
 extension Access {
-    /// Whose rights the machine's token has.
+    /// The user whose permissions the recovery token has.
     var firstAdministrator: String? { users.values.filter(\.isAdministrator).map(\.name).min() }
 }

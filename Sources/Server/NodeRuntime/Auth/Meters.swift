@@ -1,38 +1,38 @@
-// How much each client uses of this node, held against the limits that the cluster has agreed on. Without
-// limits nothing is counted.
+// Per-client rate limiting on this node, using the cluster's limits. Nothing is counted while no limits are
+// set.
 import HTTPServer
 import Primitives
 import Store
 
-/// Whose use is counted together.
+/// The client to which usage is attributed.
 enum Consumer: Hashable {
     case user(String)
-    /// Everybody who comes from there and is not known.
+    /// All anonymous requests from one address.
     case address(String)
 
     var name: String {
         switch self {
         case .user(let name): "'\(name)'"
-        case .address(let address): "who comes from \(address) without a name"
+        case .address(let address): "anonymous clients at \(address)"
         }
     }
 }
 
-/// A limit that somebody has reached.
+/// A rate limit that a client has exceeded.
 struct Excess: Equatable {
-    /// Its name in the limits, and how much it allows.
+    /// The limit's name and value.
     let limit: String, most: Int
-    /// After so many seconds it makes sense to try again.
+    /// The number of seconds after which the client should retry.
     var pause = 1
 }
 
-/// What is left of an allowance that grows with time, up to that of one second.
+/// A token bucket that holds at most one second's worth of tokens.
 private struct Allowance {
     private var left = 0.0
-    /// Nil: it was not used yet, and is whole.
+    /// The time of the last refill; nil while the bucket is unused and full.
     private var since: Instant?
 
-    /// What is left now, after `spent`; below zero there is a debt.
+    /// Refills the bucket, deducts `spent` and returns the balance, which may be negative.
     mutating func spend(_ spent: Double, of rate: Int, at now: Instant) -> Double {
         let grown = since.map { Double((now - $0).nanoseconds) / 1e9 * Double(rate) } ?? .infinity
         left = min(Double(rate), left + grown) - spent
@@ -41,33 +41,33 @@ private struct Allowance {
     }
 }
 
-/// What the clients use. Each has a number, which is that of its account with the server.
+/// Tracks the usage of each client, keyed by the number of its account in the HTTP server.
 struct Meters {
-    /// Something that a connection is busy with for long.
+    /// A kind of long-lived request.
     enum Task { case watch, waiter }
 
     private struct Meter {
         let consumer: Consumer
         var requests = Allowance(), bytes = Allowance()
-        /// How many bytes of the account were held against the limit.
+        /// The account's bytes that were already charged against the limit.
         var countedBytes: UInt64
         var watches: Set<ConnectionID> = [], waiters: Set<ConnectionID> = []
         var usedAt: Instant
     }
 
-    /// With so many clients those are forgotten that have done nothing for a while.
+    /// Idle clients are evicted once this many are tracked.
     static let most = 10_000
     private static let memory = Instant.Span.seconds(10)
 
     private var numbers: [Consumer: Int] = [:]
     private var meters: [Int: Meter] = [:]
     private var free: [Int] = []
-    /// Not before then are clients forgotten again, for that takes a walk over all.
+    /// The earliest time of the next eviction, which scans all clients.
     private var forgetsAt = Instant.zero
 
     var count: Int { meters.count }
 
-    /// The number of a client's account.
+    /// Returns a client's account number, allocating one if needed.
     mutating func account(of consumer: Consumer, _ accounts: [HTTPServer.Account], at now: Instant) -> Int {
         if let number = numbers[consumer] {
             meters[number]?.usedAt = now
@@ -93,13 +93,13 @@ struct Meters {
         }
     }
 
-    /// A client sends a request of `size` on a connection; whether that stands in his account already says
-    /// `isCounted`. Nil: he may.
+    /// Charges a request of `size` bytes and returns the exceeded limit, or nil if the request is allowed.
+    /// `isCounted` is true if the account's byte count already includes the request.
     mutating func begin(
         on connection: ConnectionID, _ number: Int, _ account: HTTPServer.Account, size: Int, isCounted: Bool,
         _ limits: UseLimits, at now: Instant
     ) -> Excess? {
-        // Taken out, or its sets would be copied.
+        // Removed from the dictionary to avoid copying its sets.
         guard var meter = meters.removeValue(forKey: number) else { return nil }
         defer { meters[number] = meter }
         meter.watches.remove(connection)
@@ -111,7 +111,7 @@ struct Meters {
         }
         if let most = limits.bytes {
             let left = meter.bytes.spend(Double(max(0, spent)), of: most, at: now)
-            // However large a request is, it is taken if there is no debt, and paid for afterwards.
+            // A request of any size is accepted while the balance is positive, and is charged afterwards.
             _ = meter.bytes.spend(Double(size), of: most, at: now)
             if left <= 0 {
                 return Excess(limit: "bytes_per_s", most: most, pause: Int(-left / Double(most)) + 1)
@@ -126,21 +126,22 @@ struct Meters {
         return nil
     }
 
-    /// A request of a client's goes on for long. `isOpen` tells whether that of a connection still does.
+    /// Counts a long-lived request and returns the exceeded limit, if any. `isOpen` reports whether a
+    /// connection's request is still open.
     mutating func begin(
         _ task: Task, on connection: ConnectionID, _ number: Int, _ limits: UseLimits,
         isOpen: (ConnectionID) -> Bool
     ) -> Excess? {
         guard var meter = meters.removeValue(forKey: number) else { return nil }
         defer { meters[number] = meter }
-        // Who waited first, and is told things now, waits no more.
+        // A request that waited and now streams no longer counts as a waiter.
         if task == .watch { meter.waiters.remove(connection) }
         let (name, most) =
             task == .watch ? ("watches", limits.watches) : ("waiters", limits.waiters)
         guard let most else { return nil }
         let place = task == .watch ? \Meter.watches : \Meter.waiters
         if meter[keyPath: place].contains(connection) { return nil }
-        // Their ends are looked for only when there seem to be too many.
+        // Finished requests are pruned only when the limit appears to be reached.
         if meter[keyPath: place].count >= most {
             meter[keyPath: place] = meter[keyPath: place].filter(isOpen)
         }

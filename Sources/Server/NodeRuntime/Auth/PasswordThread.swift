@@ -1,36 +1,35 @@
 import Cryptography
-// Passwords are hashed on a thread of their own, one after the other: that takes long on purpose, and must
-// cost the one who guesses, not the node.
+// Passwords are hashed one at a time on a dedicated thread. Hashing is deliberately slow, and must delay a
+// client that guesses passwords, not the node.
 import Platform
 import Primitives
 import Store
 
 /// A password to be hashed.
 struct PasswordJob: Sendable {
-    /// By what the request is found again that waits for it.
+    /// Identifies the request that waits for the result.
     let ticket: UInt64
     let password: Sealed
-    /// What it is compared with; nil: it is a new one.
+    /// The stored hash to verify against; nil to hash a new password.
     let form: PasswordForm?
 }
 
-/// What came of it.
 struct PasswordResult: Sendable {
     let ticket: UInt64
-    /// Whether it was the right one, or the hash could be made.
+    /// Whether the password matched, or the new hash was computed.
     let isRight: Bool
-    /// The hash of a new one.
+    /// The hash of a new password.
     var hash: Sealed?
     /// For the node's log: why the password could not be checked.
     var warning: String?
 }
 
-/// The thread and what it owns.
+/// The password hashing thread and its state.
 struct PasswordLoop: ~Copyable {
     /// Nil ends the thread.
     private let inbox: Mailbox<PasswordJob?>
     private let reports: Mailbox<NodeInput>
-    /// The memory that one check may take.
+    /// The maximum memory for one check, in bytes.
     private let maxMemory: Int
 
     init(inbox: Mailbox<PasswordJob?>, reports: Mailbox<NodeInput>, maxMemory: Int) {
@@ -46,7 +45,7 @@ struct PasswordLoop: ~Copyable {
             for job in batch {
                 guard let job else { return }
                 var result = Self.result(of: job, maxMemory: maxMemory)
-                // Any client can cause the warning.
+                // Rate limited, because any client can trigger the warning.
                 if Clock.now() < quietUntil { result.warning = nil }
                 if result.warning != nil { quietUntil = Clock.now() + .seconds(60) }
                 reports.deliver(.password(result))

@@ -46,22 +46,23 @@ final class PermissionChecker: LoopComponent {
         known.holds(in: core.node.replica.keyspace.access.version, at: authTime)
     }
 
-    /// Why somebody may not have what he asked for any more; nil if he may.
+    /// Returns the reason why the caller's request is no longer allowed, or nil if it still is.
     func rejection(of caller: Caller) -> AccessRefusal? {
         let now = KnownPrincipal(caller.who, in: core.node.replica.keyspace.access, at: authTime)
         guard now.passwordNumber == caller.known.passwordNumber else { return .unknownPrincipal }
         return now.judge.refusal(of: caller.needs)
     }
 
-    /// The log's time may be behind that of the node.
+    /// The time against which token expiry is checked. The log's time may be behind the node's clock.
     var authTime: WallTime { max(core.node.replica.keyspace.lastTime, wall) }
 
-    /// Somebody with his rights of this moment.
+    /// Returns an authorizer with the principal's current permissions.
     func authorizer(_ principal: Principal) -> Judge {
         core.node.replica.keyspace.access.judge(principal, at: authTime)
     }
 
-    /// Says whom a write is from: whoever asks on a connection, if rights count for him, or this node itself.
+    /// Sets a write's principal: the connection's caller if it is authenticated, or this node if there is no
+    /// connection.
     func sign(_ write: inout Write, on handle: RequestHandle?) {
         if let handle, let known = callers.known(on: handle) {
             write.principal = known.text
@@ -71,14 +72,14 @@ final class PermissionChecker: LoopComponent {
         }
     }
 
-    /// The state as whoever asks on a connection may see it.
+    /// Returns the part of the state that the connection's caller may see.
     func visibleKeyspace(on handle: RequestHandle) -> Keyspace {
         guard let caller = callers[handle] else { return core.node.replica.keyspace }
         let permission: Right = caller.needs.first?.right == .watch ? .watch : .read
         return core.node.replica.keyspace.seen(by: caller.who, with: permission)
     }
 
-    /// Leaves out of a stream what its reader may not see.
+    /// Restricts a watch to the keys that its caller may see.
     func restrict(_ request: inout WatchRequest, on handle: RequestHandle) {
         guard let caller = callers[handle] else {
             let required = request.filter.parts.map { Need(.watch, .kv, .all($0.range)) }
@@ -91,7 +92,7 @@ final class PermissionChecker: LoopComponent {
         for index in request.filter.parts.indices { request.filter.parts[index].sight = visibleRanges }
     }
 
-    /// Records which keys a read may show whose response outlasts this turn.
+    /// Records the keys visible to a read whose response outlasts this turn.
     func recordVisibleKeys(of plan: ReadPlan, on handle: RequestHandle) {
         guard let caller = callers[handle] else {
             var range = KeyRange.all
@@ -118,18 +119,19 @@ final class PermissionChecker: LoopComponent {
         return authorizer(callers.known(on: handle)?.who ?? Principal(user: ""))
     }
 
-    /// Whether the caller has a permission now. Every caller has while authentication is off.
+    /// Whether the caller currently has a permission. Always true while authentication is off.
     func allows(_ need: Need, on handle: RequestHandle) -> Bool {
         reader(on: handle)?.allows(need) ?? true
     }
 
-    /// The caller of a lease route, which demands only the permission for some lease.
+    /// Returns the caller of a lease route, which only requires the permission on at least one lease.
     private func leaseCaller(on handle: RequestHandle) -> Caller? {
         callers[handle].flatMap { $0.needs == [Need(.acquire, .leases, .some)] ? $0 : nil }
     }
 
-    /// Why the node may not end a hold by this command for its client; nil if it may. It goes by the
-    /// permissions at the request's start, so that a lease is still revoked when its holder's token expires.
+    /// Why the node may not end a hold with this command on behalf of its client; nil if it may. It uses the
+    /// permissions from the request's start, so that a lease is still revoked when its holder's token
+    /// expires.
     func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRefusal? {
         guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.known.judge
         else { return nil }
@@ -144,12 +146,12 @@ final class PermissionChecker: LoopComponent {
             graceEnd: now + core.node.replica.limits.leaderWait)
     }
 
-    /// Whether the node has been current at some time since its start.
+    /// Whether the node has been up to date at any time since it started.
     var knowsAuthState: Bool {
         if !callers.readiness.isConfirmed, core.node.replica.currentAsOf != nil {
             callers.readiness.confirm()
         }
-        // A node that fails may have dropped its state.
+        // A failing node may have dropped its state.
         return callers.readiness.isConfirmed && environment.failure == nil
     }
 

@@ -8,8 +8,8 @@ import Store
 import WatchProtocol
 import Watches
 
-/// Checks every open request again when users, permissions or tokens change. It goes through all requests,
-/// not through the kinds of long-lived ones, so a new kind is ended too.
+/// Checks every open request again when users, permissions or tokens change. It iterates over all requests
+/// rather than over known long-lived kinds, so new kinds are covered too.
 final class Reauthorizer: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -63,8 +63,8 @@ final class Reauthorizer: LoopComponent {
         callers.version != core.node.replica.keyspace.access.version || callers.nextEnd <= now
     }
 
-    /// Completes the check at the end of the turn: since the first pass, before the turn's responses, writes
-    /// may have begun to wait or to hold a lease.
+    /// Repeats the check at the end of the turn. The first pass runs before the turn's responses, and writes
+    /// may have started to wait or to hold a lease since then.
     private func finishPass() {
         (callers.version, callers.nextEnd) = (core.node.replica.keyspace.access.version, .never)
         reauthorize()
@@ -128,7 +128,8 @@ final class Reauthorizer: LoopComponent {
 
     private func terminate(_ handle: RequestHandle, _ problem: Problem) {
         if let waiter = waiters.remove(handle) {
-            // With an idempotency key it keeps its place only if its user can return, as with a new token.
+            // A waiter with an idempotency key keeps its queue position only if its user can come back, for
+            // example with a new token.
             let canReturn = callers[handle].map {
                 permissions.authorizer(Principal(user: $0.who.user)).refusal(of: $0.needs) == nil
             }
@@ -141,7 +142,8 @@ final class Reauthorizer: LoopComponent {
             return responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
         }
         guard transport.isStreaming(handle) else {
-            // Closing keeps a late result from being taken for the response to the next request.
+            // Close the connection, so that a late result is not mistaken for the response to the next
+            // request.
             var problem = problem
             problem.closes = true
             responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
@@ -157,7 +159,7 @@ final class Reauthorizer: LoopComponent {
             let line = responder.api.lastLine(problem, format, context: core.responseContext())
             transport.endStream(handle, line)
         } else {
-            // A partial body must not pass for a whole one.
+            // The client must not mistake a partial body for a complete one.
             transport.close(handle)
             responder.notifyClosed(handle)
         }

@@ -18,9 +18,9 @@ final class BackupCoordinator: LoopComponent {
     private let backupQueue: Mailbox<BackupCommand>
     /// Returns why this node's state may be out of date; nil if it is current.
     private let reasonNotCurrent: () -> String?
-    /// The backups that the node keeps by itself, if it does.
+    /// The schedule of full backups; nil if they are off.
     private(set) var schedule: BackupClock?
-    /// What is copied between them; nil until there is one.
+    /// The progress of incremental backups; nil until a full backup has started.
     private var incremental: ChangesClock?
 
     init(
@@ -34,8 +34,8 @@ final class BackupCoordinator: LoopComponent {
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
         self.reasonNotCurrent = reasonNotCurrent
-        // After a restart at once, before the log loses entries that no incremental file has. A new cluster
-        // gets its identity first.
+        // After a restart, back up immediately, before compaction drops entries that no incremental file has.
+        // A new cluster gets its history ID first.
         let delay: Instant.Span = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
         schedule = environment.configuration.keptBackups.map {
             BackupClock(plan: $0, next: environment.startedAt + min($0.interval, delay))
@@ -61,7 +61,7 @@ final class BackupCoordinator: LoopComponent {
             node: configuration.name, writer: clock.writer, history: core.node.replica.keyspace.historyID)
     }
 
-    /// Has a backup written when it is time, with everything that was there then.
+    /// Starts a backup when one is due. It includes everything applied by then.
     private func advanceFullBackup() {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
@@ -72,7 +72,7 @@ final class BackupCoordinator: LoopComponent {
         }
         clock.isOverdue = isOverdue
         guard checkCurrency(&clock) else {
-            // A node that has just started is current in a moment.
+            // A node that has just started will be current shortly.
             if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
             return
         }
@@ -93,7 +93,7 @@ final class BackupCoordinator: LoopComponent {
             }
             return
         }
-        // From here on an earlier time means that another backup was asked for meanwhile.
+        // From here on, an earlier due time means that another backup was requested meanwhile.
         (clock.wanted, clock.isCopying, clock.due) = (nil, true, .never)
         let job = BackupJob(
             position: newest, plan: clock.plan, owner: owner(clock), time: clock.dueSince.time,
@@ -102,7 +102,7 @@ final class BackupCoordinator: LoopComponent {
         backupQueue.deliver(.keep(job))
     }
 
-    /// A node that is not current writes no full backup: it would look fresh, and push out older ones.
+    /// A node that is not current writes no full backup: it would look fresh and displace older ones.
     private func checkCurrency(_ clock: inout BackupClock) -> Bool {
         guard let reason = self.reasonNotCurrent() else {
             if clock.staleFailure != nil { report(.notice("this node is current again: backups resume")) }
@@ -118,7 +118,7 @@ final class BackupCoordinator: LoopComponent {
         return false
     }
 
-    /// A backup has begun or was written, or why it was not.
+    /// Handles the start, completion or failure of a full backup.
     func recordFullBackup(_ progress: KeptBackup?, _ failure: String?) {
         guard var clock = schedule else { return }
         defer { schedule = clock }
@@ -156,8 +156,8 @@ final class BackupCoordinator: LoopComponent {
         clock.due = now + min(BackupClock.pause, clock.plan.interval)
     }
 
-    /// A backup has begun: changes are copied from now on, after those that were copied before the node
-    /// started, if the log goes back so far.
+    /// Starts incremental backups when a full backup begins. They resume after the entries copied before the
+    /// node started, if the log still reaches back that far.
     private func beginIncremental(after base: BackupBase, copied: LogIndex?) {
         guard incremental == nil else { return }
         var clock = ChangesClock(after: base.id, at: now)
@@ -167,11 +167,11 @@ final class BackupCoordinator: LoopComponent {
         incremental = clock
     }
 
-    /// Has the log read for what is not copied yet.
+    /// Starts reading the log entries that have not been copied yet.
     private func advanceIncremental() {
         guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
         else { return }
-        // Without any full backup they are of no use.
+        // Incremental files are useless without a full backup.
         guard full.base != nil else { return stopIncremental() }
         defer { incremental = clock }
         let lag = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
@@ -188,15 +188,15 @@ final class BackupCoordinator: LoopComponent {
         diskQueue.deliver(.show(token: ChangesClock.token, clock.unread..<target.index.next))
     }
 
-    /// Some of it was read.
+    /// Handles a batch of entries read from the log.
     func appendEntries(_ entries: [Entry]) {
         guard var clock = incremental, let target = clock.target, let full = schedule else { return }
         guard let base = full.base else { return stopIncremental() }
         var entries = entries[...]
         if entries.first?.index != clock.unread {
-            // What was gathered before the log was cut is still written.
+            // The entries gathered before the log was compacted are still written.
             guard !clock.gathered.isEmpty else {
-                return skipIncremental(after: clock.last, "the log was cut")
+                return skipIncremental(after: clock.last, "the log was compacted")
             }
             entries = []
         }
@@ -212,7 +212,7 @@ final class BackupCoordinator: LoopComponent {
             incremental = clock
             return
         }
-        // More entries may have the time of the last one.
+        // Later entries may have the same timestamp as the last one.
         let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
         var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
         if isComplete, let time = target.time { until = max(until, time) }
@@ -234,11 +234,11 @@ final class BackupCoordinator: LoopComponent {
         } catch { recordIncremental(upTo: nil, "\(error)") }
     }
 
-    /// They were copied, or why not: then they are read again.
+    /// Handles the result of writing an incremental file. After a failure its entries are read again.
     func recordIncremental(upTo last: LogIndex?, _ failure: String?) {
         guard var clock = incremental, let plan = schedule?.plan else { return }
-        schedule?.changesFailure = failure.map { "the changes since could not be copied: \($0)" }
-        if let failure { report(.warning("no changes in \(plan.place): \(failure)")) }
+        schedule?.changesFailure = failure.map { "the incremental backup failed: \($0)" }
+        if let failure { report(.warning("incremental backup to \(plan.place) failed: \(failure)")) }
         if let last {
             (clock.last, clock.link) = (last, clock.writingLink)
         } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
@@ -249,7 +249,7 @@ final class BackupCoordinator: LoopComponent {
         incremental = clock
     }
 
-    /// Gives up the entries after `last`: only a full backup has their effects.
+    /// Skips the entries after `last`, so that only a full backup contains their effects.
     private func skipIncremental(after last: LogIndex, _ reason: String) {
         guard var full = schedule else { return }
         report(
@@ -261,7 +261,7 @@ final class BackupCoordinator: LoopComponent {
             full.changesFailure = nil
         } else {
             (incremental, full.hasGap) = (nil, true)
-            full.changesFailure = "the changes since could not be copied: \(reason)"
+            full.changesFailure = "the incremental backup failed: \(reason)"
             full.due = min(full.due, full.dueSince.instant + full.plan.changesInterval)
         }
         schedule = full

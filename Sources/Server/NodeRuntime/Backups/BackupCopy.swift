@@ -1,4 +1,4 @@
-// The thread that copies one snapshot to where a node keeps backups by itself, and applies the retention.
+// The thread that copies one snapshot to the scheduled backup destination and applies the retention policy.
 import Consensus
 import NodeCore
 import Platform
@@ -17,11 +17,11 @@ struct BackupJob: Sendable {
     let changesSince: WallTime
 }
 
-/// A snapshot that becomes a backup.
+/// Copies one snapshot to the backup destination.
 struct BackupCopy: ~Copyable {
-    /// At most so many bytes are copied in a second: the folder may be on the disk of the log.
+    /// The copy is throttled, because the destination may be on the same disk as the log.
     private static var bytesPerSecond: Int { 16 << 20 }
-    /// One round of retention ends after so many failed deletions.
+    /// A retention pass stops after this many failed deletions.
     private static var maxFailedDeletions: Int { 8 }
 
     let source: WAL.CheckpointReader<PosixDisk>
@@ -45,7 +45,7 @@ struct BackupCopy: ~Copyable {
         do {
             present = try place.list().compactMap { BackupFileName($0) }
         } catch let error as S3Error where error.code == "AccessDenied" {
-            // Credentials that may only write still allow backups.
+            // Write-only credentials are still enough for backups.
             retentionFailure = error.description
         }
         place.closeToOthers()
@@ -69,14 +69,14 @@ struct BackupCopy: ~Copyable {
     }
 
     private func base() throws -> BackupBase {
-        // The first block says what the file is; the next one does not fit.
+        // The first block holds the header. The read is too short to include the next block.
         var reader = Store.CheckpointReader()
         try reader.receive(try source.read(at: 0, count: 32 << 10))
         guard let header = reader.header else { throw CheckpointError.truncated }
         return BackupBase(id: BaseID(header), bytes: source.checkpoint.bytes)
     }
 
-    /// Verifies the snapshot on its way, so that a damaged one never replaces a valid backup.
+    /// Verifies the snapshot while copying it, so that a damaged one never replaces a valid backup.
     private func write(_ name: BackupFileName, to place: any BackupPlace) throws {
         var inspector = CheckpointInspector()
         try place.write(name.text) {
@@ -91,8 +91,8 @@ struct BackupCopy: ~Copyable {
         }
     }
 
-    /// A full destination would stay full, because retention follows a successful backup. So files outside
-    /// the promised time span go first, but only if the backup then fits.
+    /// Retention runs only after a successful backup, so a full destination would stay full. This deletes
+    /// files outside the retention period first, but only if the backup then fits.
     private func makeRoom(in place: any BackupPlace, among own: inout [BackupFileName]) throws {
         let needed = source.checkpoint.bytes + BackupBase.spareBytes
         guard var free = place.freeBytes, free < needed else { return }
@@ -107,14 +107,14 @@ struct BackupCopy: ~Copyable {
         }
     }
 
-    /// Returns the first failure. One locked file does not hold up the deletion of the others.
+    /// Returns the first failure. One locked file does not prevent the deletion of the others.
     private static func remove(_ files: [BackupFileName], from place: any BackupPlace) -> String? {
         var failures: [String] = []
         for file in files where failures.count < maxFailedDeletions {
             do {
                 try place.remove(file.text)
             } catch let error as S3Error where error.status == 0 || error.isTransient {
-                // Each further request would use up its retries, too, and hold up the next backup.
+                // Each further request would also exhaust its retries and delay the next backup.
                 return failures.first ?? error.description
             } catch { failures.append("\(error)") }
         }
@@ -123,10 +123,10 @@ struct BackupCopy: ~Copyable {
 }
 
 extension BackupJob {
-    /// Whether nothing will complete an unfinished file with this name, and this node may delete it.
+    /// Whether an unfinished file with this name will never be completed, and this node may delete it.
     func isAbandoned(_ file: BackupFileName) -> Bool {
         if owner.owns(file) { return file.isFull || file.time < changesSince }
-        // Without a tag it may be another cluster's, so it must be too old to be in progress.
+        // An untagged file may belong to another cluster, so it must be too old to be in progress.
         return file.tag == nil && file.node == owner.node
             && time.milliseconds - file.time.milliseconds > 3_600_000
     }

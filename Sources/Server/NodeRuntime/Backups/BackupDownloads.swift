@@ -7,20 +7,20 @@ import Primitives
 import Replication
 import Store
 
-/// A client that is told of a backup, or sent one.
+/// A request that lists, creates or downloads backups.
 struct Download {
-    /// So many are under way at most; more are refused.
+    /// The maximum number of concurrent requests. Further ones are rejected.
     static let limit = 16
-    /// Bytes that are read at a time.
+    /// The number of bytes read at a time.
     static let piece = 128 << 10
-    /// A client with so many bytes unsent gets no more for now.
+    /// Reading pauses while this many bytes are queued for the client.
     static let unsent = 64 << 10
 
     let query: BackupQuery
     let traits: RequestTraits
-    /// What is still to be sent; nil until the answer has begun.
+    /// The byte range still to be sent; nil until the response has started.
     var rest: Range<Int>?
-    /// Whether the next piece is being read.
+    /// Whether the next chunk is being read.
     var isReading = false
 }
 
@@ -33,7 +33,7 @@ final class BackupDownloads: LoopComponent {
     private let backupQueue: Mailbox<BackupCommand>
     private let responder: Responder
     private let longPolls: LongPollManager
-    /// Backups on their way.
+    /// Backup downloads in progress.
     private var active: [RequestHandle: Download] = [:]
 
     init(
@@ -73,7 +73,7 @@ final class BackupDownloads: LoopComponent {
         }
     }
 
-    /// Sends a backup with everything up to an entry once there is one.
+    /// Sends a backup that includes the entry `wanted`, as soon as one exists.
     func resume(
         _ query: BackupQuery, _ plan: LocalPlan, holding wanted: LogIndex, _ waiter: Waiter, isOver: Bool
     ) {
@@ -83,7 +83,7 @@ final class BackupDownloads: LoopComponent {
             return responder.reject(
                 waiter.handle, .overloaded, plan.traits, detail: "the snapshot was not written in time")
         }
-        // One that is being written may hold less.
+        // A checkpoint that is already being written may not include that entry.
         core.node.wantCheckpoint(at: now, wall: wall)
         longPolls.park(waiter.handle, waiter.cause, until: waiter.deadline, plan.traits)
     }
@@ -107,7 +107,7 @@ final class BackupDownloads: LoopComponent {
         backupQueue.deliver(.open(handle, position))
     }
 
-    /// The thread that reads backups has something.
+    /// Handles a result from the backup thread.
     func handleReport(_ report: BackupReport, onDamage: (CheckpointReport) -> Void) {
         let handle = report.handle
         guard let download = active[handle] else { return }
@@ -135,12 +135,12 @@ final class BackupDownloads: LoopComponent {
             if bytes.count == rest.count { end(handle) }
         case .damaged(let position, let reason):
             remove(handle)
-            responder.reject(handle, .snapshotNotFound, traits, detail: "that snapshot is damaged: ask again")
+            responder.reject(handle, .snapshotNotFound, traits, detail: "that snapshot is damaged: try again")
             onDamage(.damaged(position, reason))
         case .absent:
             remove(handle)
             guard download.rest != nil else { return responder.reject(handle, .snapshotNotFound, traits) }
-            // Half a file must not pass for a whole one.
+            // The client must not mistake a partial file for a complete one.
             transport.close(handle)
             responder.notifyClosed(handle)
         }
@@ -173,7 +173,7 @@ final class BackupDownloads: LoopComponent {
         if active.removeValue(forKey: handle) != nil { backupQueue.deliver(.close(handle)) }
     }
 
-    /// Has the next pieces read for those who have taken most of the last one.
+    /// Starts reading the next chunk for each client that has consumed most of the previous one.
     private func readNextPieces() {
         for (handle, download) in active where wantsPiece(handle, download) {
             guard let rest = download.rest else { continue }
@@ -182,7 +182,7 @@ final class BackupDownloads: LoopComponent {
         }
     }
 
-    /// Whether a backup could go on at once.
+    /// Whether any download is ready for its next chunk.
     private var hasReadyDownload: Bool { !active.isEmpty && active.contains { wantsPiece($0.key, $0.value) } }
 
     private func wantsPiece(_ handle: RequestHandle, _ download: Download) -> Bool {

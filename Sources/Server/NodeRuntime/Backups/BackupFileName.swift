@@ -7,13 +7,13 @@ import Primitives
 /// Earlier releases wrote no tag. They do not recognise names with one, so they never delete those files.
 struct BackupFileName: Equatable, Sendable {
     enum Content: Equatable, Sendable {
-        /// The whole state after this log entry.
+        /// The full state after this log entry.
         case full(index: UInt64, term: UInt64)
-        /// These log entries.
+        /// The log entries in this range.
         case changes(first: UInt64, last: UInt64)
     }
 
-    /// In whole seconds.
+    /// Rounded down to whole seconds.
     let time: WallTime
     /// See ``BackupOwner/tag``; nil in the names of earlier releases.
     let tag: UInt64?

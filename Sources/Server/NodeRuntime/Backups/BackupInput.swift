@@ -3,7 +3,7 @@ import Glibc
 import Platform
 import WAL
 
-/// A file that is read once from its beginning.
+/// A file that is read once, sequentially.
 struct BackupInput: ~Copyable {
     /// Its length in bytes; nil for a pipe.
     let size: Int?

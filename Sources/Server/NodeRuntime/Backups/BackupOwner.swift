@@ -1,16 +1,17 @@
 import Cryptography
-// Which backup files are a node's own.
+// Identifies the backup files that belong to a node.
 import Platform
 import Primitives
 
-/// The node that writes backups. Cluster and node names repeat, so ownership rests on random numbers.
+/// The node that writes backups. Cluster and node names are not unique, so ownership is based on random
+/// numbers.
 struct BackupOwner: Sendable {
     let node: String
-    /// The random number of the node's data directory.
+    /// The random ID of the node's data directory.
     let writer: UInt64
     let history: HistoryID?
 
-    /// The history where there is one, so that a node still owns its files after it has lost its disk.
+    /// The history ID if there is one, so that a node still owns its files after losing its disk.
     var tag: UInt64 { history?.rawValue ?? writer }
 
     func owns(_ file: BackupFileName) -> Bool { file.node == node && (file.tag == tag || file.tag == writer) }
@@ -21,10 +22,11 @@ struct BackupOwner: Sendable {
 }
 
 extension BackupOwner {
-    /// Returns the number of a data directory, from its file `backup-id`, which is created if it is missing.
+    /// Returns the ID of a data directory, derived from its file `backup-id`, which is created if it is
+    /// missing.
     ///
-    /// The log's salt is hashed in, so a file that outlives the directory's data gives a new number. If the
-    /// file can't be written the number lasts for this process, which can only delete too little.
+    /// The log's salt is hashed in, so the ID changes if the file outlives the directory's data. If the file
+    /// can't be written, the ID lasts only for this process; at worst, retention then deletes too few files.
     static func writer(of directory: String, salt: UInt32) -> UInt64 {
         let path = "\(directory)/backup-id"
         var secret = (try? Files.open(path, .read).read(at: 0, count: 16)) ?? []

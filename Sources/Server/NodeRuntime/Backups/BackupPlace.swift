@@ -1,19 +1,20 @@
-// Where a node keeps backups by itself: a directory, or a bucket.
+// The destination of scheduled backups: a directory or an S3 bucket.
 import Glibc
 import Platform
 import WAL
 
-/// A flat set of files that are written whole or not at all. Subdirectories are not part of it.
+/// A flat set of files that are written atomically. Subdirectories are ignored.
 protocol BackupPlace: AnyObject {
     /// Returns the names of the files.
     func list() throws -> [String]
-    /// Writes the pieces that `next` returns, up to nil. After an error nothing of the file is left.
+    /// Writes the chunks that `next` returns until it returns nil. After an error nothing of the file is
+    /// left.
     func write(_ name: String, from next: () throws -> [UInt8]?) throws
-    /// Deletes a file. One that is already gone is no error.
+    /// Deletes a file. A missing file is not an error.
     func remove(_ name: String) throws
-    /// Deletes, as far as possible, what interrupted writes of the chosen files have left.
+    /// Deletes the leftovers of interrupted writes of the selected files, on a best-effort basis.
     func removeUnfinished(where isChosen: (String) -> Bool)
-    /// Closes to other users the backups that earlier releases left readable.
+    /// Removes other users' access to backups that earlier releases left readable.
     func closeToOthers()
     /// The free space in bytes; nil if there is no known limit.
     var freeBytes: Int? { get }
@@ -26,7 +27,6 @@ extension BackupPlace {
     func closeToOthers() {}
 }
 
-/// A directory.
 final class BackupFolder: BackupPlace {
     private static let unfinished = ".part"
 
@@ -96,7 +96,7 @@ final class BackupFolder: BackupPlace {
     }
 }
 
-/// Why a backup could not be written or read.
+/// An error in writing or reading a backup.
 struct BackupError: Error, CustomStringConvertible {
     let description: String
 

@@ -1,4 +1,4 @@
-// Which of a node's own backup files may be deleted.
+// Decides which of a node's own backup files may be deleted.
 import Primitives
 
 /// Keeps the newest `count` backups, and all that are needed to restore any instant of the last `span`.
@@ -9,7 +9,7 @@ struct BackupRetention: Sendable {
     /// In milliseconds.
     let span: Int64
 
-    /// The span is what `count` backups at this interval cover.
+    /// `span` is the period that `count` backups at this interval cover.
     init(count: Int, interval: Instant.Span) {
         self.count = count
         span = interval.milliseconds * Int64(count - 1)

@@ -1,4 +1,4 @@
-// The thread that reads backups for clients: a disk that gives back an old file slowly holds up nobody else.
+// The thread that reads backups for clients, so that a slow read of an old file blocks nothing else.
 import API
 import Consensus
 import NodeCore
@@ -7,27 +7,27 @@ import Primitives
 import Store
 import WAL
 
-/// What the node loop asks of the thread.
+/// A command from the node loop to the backup thread.
 enum BackupCommand: Sendable {
-    /// Tell which backups there are.
+    /// List the backups.
     case list(RequestHandle)
-    /// Read a backup through to see that it is sound, and keep it open.
+    /// Verify a backup by reading all of it, and keep it open.
     case open(RequestHandle, LogPosition)
-    /// Read a piece.
+    /// Read a byte range of the open backup.
     case read(RequestHandle, Range<Int>)
     case close(RequestHandle)
-    /// Copy one to where the node keeps backups.
+    /// Copy a snapshot to the scheduled backup destination.
     case keep(BackupJob)
     case stop
 }
 
-/// What the thread says to it.
+/// A result from the backup thread to the node loop.
 struct BackupReport: Sendable {
     enum Content: Sendable {
         case listed([BackupNote])
         case opened(BackupNote)
         case piece([UInt8])
-        /// There is no such backup any more.
+        /// The backup no longer exists.
         case absent
         case damaged(LogPosition, String)
     }
@@ -36,9 +36,9 @@ struct BackupReport: Sendable {
     let content: Content
 }
 
-/// The thread and what it owns.
+/// The backup thread and its state.
 struct BackupLoop: ~Copyable {
-    /// A backup that is kept open can be read to the end, also when newer ones have taken its place.
+    /// An open backup can be read to the end even after newer ones have replaced it.
     private final class OpenBackup {
         let file: WAL.CheckpointReader<PosixDisk>
         init(_ file: consuming WAL.CheckpointReader<PosixDisk>) { self.file = file }
@@ -48,8 +48,8 @@ struct BackupLoop: ~Copyable {
     private let inbox: Mailbox<BackupCommand>
     private let reports: Mailbox<NodeInput>
     private var open: [RequestHandle: OpenBackup] = [:]
-    /// The last one that was read through, and until when that counts: whoever fetches it in parts need not
-    /// wait for that each time.
+    /// The last verified backup and the expiry of that result, so that a download in ranges does not verify
+    /// it for each range.
     private var checked: (note: BackupNote, until: Instant)?
 
     init(store: CheckpointStore<PosixDisk>, inbox: Mailbox<BackupCommand>, reports: Mailbox<NodeInput>) {
@@ -129,7 +129,7 @@ struct BackupLoop: ~Copyable {
     private static func note(
         of file: borrowing WAL.CheckpointReader<PosixDisk>, checksum: UInt32?
     ) throws -> BackupNote {
-        // The first block says what the file is; the next one does not fit.
+        // The first block holds the header. The read is too short to include the next block.
         var reader = Store.CheckpointReader()
         try reader.receive(try file.read(at: 0, count: 32 << 10))
         guard let header = reader.header else { throw CheckpointError.truncated }

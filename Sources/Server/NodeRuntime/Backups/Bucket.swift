@@ -1,7 +1,7 @@
-// Backups in a bucket of Amazon's S3, or of another store with the same interface.
+// Backups in Amazon S3 or an S3-compatible store.
 import Synchronization
 
-/// What all threads that write to one bucket share.
+/// Settings and state shared by all threads that write to one bucket.
 final class BucketSettings: Sendable {
     let location: S3Location
     let credentials: S3CredentialSource
@@ -16,13 +16,13 @@ final class BucketSettings: Sendable {
     }
 }
 
-/// A key prefix in a bucket. Small files take one request; others go in parts, as they come.
+/// A key prefix in a bucket. A small file takes one request; a larger one is streamed as a multipart upload.
 final class Bucket: BackupPlace {
     fileprivate struct Upload: Sendable {
         let name, id: String
     }
 
-    /// Stores take no smaller parts, but for the last one.
+    /// The minimum size of every part except the last.
     private static let partSize = 5 << 20
     private static let maxAbandoned = 64
     private static let maxPages = 100_000
@@ -51,7 +51,8 @@ final class Bucket: BackupPlace {
         do throws(S3Error) {
             return try list(startingWith: start, at: first)
         } catch {
-            // A virtual host takes a path-style listing for a request for an object, which may be forbidden.
+            // A virtual-hosted endpoint treats a path-style listing as a request for an object, which may be
+            // forbidden.
             let mayBeOtherStyle =
                 first.bucketURL.hasSuffix("/")
                 ? (300..<500).contains(error.status)
@@ -76,7 +77,7 @@ final class Bucket: BackupPlace {
         return names
     }
 
-    /// `markers` maps the elements that say where the next page begins to their query parameters.
+    /// `markers` maps the response's pagination elements to their query parameters.
     private func forEachPage(
         of request: inout S3Client.Request, markers: [String: String], _ body: (S3Document) -> Void
     ) throws(S3Error) {
@@ -95,7 +96,8 @@ final class Bucket: BackupPlace {
         throw S3Error(description: "the store's listing does not end (\(request.action))")
     }
 
-    /// Nil for keys outside the prefix or below it, which some stores list in spite of the delimiter.
+    /// Returns nil for keys outside the prefix or nested below it, which some stores list despite the
+    /// delimiter.
     private static func name(of key: String, at address: S3Location.Address) -> String? {
         let name = key.dropFirst(address.prefix.count)
         return key.hasPrefix(address.prefix) && !name.contains("/") ? String(name) : nil
@@ -122,7 +124,7 @@ final class Bucket: BackupPlace {
             action: "ListMultipartUploads", method: "GET", url: address.bucketURL,
             query: ["delimiter": "/", "prefix": address.prefix, "uploads": ""], attempts: 2)
         var listed: [Upload] = []
-        // This needs a permission that many policies lack, and that backups can do without.
+        // This needs a permission that many policies lack. Backups work without it.
         let markers = ["NextKeyMarker": "key-marker", "NextUploadIdMarker": "upload-id-marker"]
         try? forEachPage(of: &request, markers: markers) { page in
             for (key, id) in zip(page.values("Key"), page.values("UploadId")) {

@@ -1,4 +1,5 @@
-// The format of an incremental file: committed log entries, and what ties them to one history.
+// The format of an incremental backup file: committed log entries, and the fields that tie them to one
+// history.
 import Consensus
 import Primitives
 import Store
@@ -18,8 +19,8 @@ extension BaseID {
     }
 }
 
-/// Consecutive committed entries, as a file: a title, the header, the number of entries, each entry, and a
-/// checksum of all that.
+/// A file of consecutive committed entries: a magic string, the header, the number of entries, the entries,
+/// and a checksum of all of these.
 struct ChangesFile {
     /// The entry before a file's first one.
     struct Link: Equatable, Sendable {
@@ -28,7 +29,7 @@ struct ChangesFile {
         let fingerprint: UInt32?
     }
 
-    /// Where the entries come from.
+    /// The source of the entries.
     struct Origin: Equatable, Sendable {
         /// See ``BackupOwner/writer``.
         let writer: UInt64
@@ -39,11 +40,11 @@ struct ChangesFile {
     }
 
     struct Header: Equatable, Sendable {
-        /// A header is never longer.
+        /// The maximum size of an encoded header.
         static let maxBytes = 256
 
         let cluster: ClusterID
-        /// Nothing else was committed up to this time.
+        /// No further entries were committed up to this time.
         let until: WallTime
         /// Nil in format 1, which earlier releases wrote.
         let origin: Origin?

@@ -1,11 +1,11 @@
-// Brings a backup forward to a later time with the incremental files of its own history.
+// Rolls a backup forward to a later time, using the incremental files of the same history.
 import Consensus
 import Primitives
 import Store
 
 extension LoadedBackup {
-    /// Applies what was committed after the backup at `path` until that time. The incremental files are in
-    /// `directory`, or else beside the backup.
+    /// Applies the entries committed after the backup at `path`, up to `instant`. The incremental files are
+    /// in `directory`, or else beside the backup.
     mutating func goOn(to instant: WallTime, from path: String, in directory: String?) throws {
         let nameStart = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
         let beside = nameStart == path.startIndex ? "." : String(path[..<nameStart])
@@ -30,7 +30,8 @@ struct ChangesReplay {
         let header: ChangesFile.Header
     }
 
-    /// A file that ends so long before the backup's last change can't follow it, whatever the clocks say.
+    /// A file that ends this many milliseconds before the backup's last change can't follow it, even allowing
+    /// for clock skew.
     private static let clockSkew: Int64 = 5_000
 
     private let base: BaseID
@@ -45,7 +46,7 @@ struct ChangesReplay {
     private var known: WallTime
     private var hasPassedInstant = false
     private var damaged: [BackupFileName] = []
-    /// How many files were left out because they belong to another history.
+    /// The number of files that were skipped because they belong to another history.
     private var foreign = 0
     /// The revisions of the full backups of earlier releases.
     private var untaggedBackups: [(name: BackupFileName, revision: Revision)] = []
@@ -79,8 +80,12 @@ struct ChangesReplay {
             throw StartError.failure(
                 "\(file.text) is damaged or unreadable; the files before it end at \(known.rfc3339)")
         }
-        var text = "what is here ends at \(known.rfc3339): take a later backup, or more of its changes"
-        if pending.isEmpty { text += "; if nothing was written since, give that instant to --at" }
+        var text =
+            """
+            the backup and its incremental files end at \(known.rfc3339): use a later backup, or more \
+            incremental files
+            """
+        if pending.isEmpty { text += "; if nothing was written since, pass that time to --at" }
         if !pending.isEmpty { text += "; the file with entry \(next) is missing" }
         if foreign > 0 {
             text += "; \(foreign) incremental files in \(directory) belong to another history"
@@ -115,10 +120,10 @@ struct ChangesReplay {
             $0.header.cluster != cluster
                 || $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew
         }
-        // The identity in the backup decides. Without one, the tag in its name does, or else its contents.
+        // Use the backup's history ID. Without one, use the tag in its name, or else its contents.
         let tag = history?.rawValue ?? baseName?.tag
         var tags = Set(tag.map { [$0] } ?? all.filter(isTiedByContents).compactMap(\.header.origin?.writer))
-        // A history that got its identity after the backup goes on in the files of other nodes, too.
+        // A history that got its ID after the backup also continues in other nodes' files.
         let origins = all.compactMap(\.header.origin)
         if history == nil {
             tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
@@ -185,7 +190,7 @@ struct ChangesReplay {
         )
     }
 
-    /// Files of earlier releases name no history. A restore shows as a jump in the revisions of the full
+    /// Files of earlier releases have no history ID. A restore appears as a jump in the revisions of the full
     /// backups between them.
     private func isAfterRestore(_ name: BackupFileName, _ keyspace: Keyspace) -> Bool {
         guard
@@ -215,7 +220,7 @@ struct ChangesReplay {
         known = max(known, file.header.until)
     }
 
-    /// Returns nil if the file is damaged, or does not hold the entries that its name says.
+    /// Returns nil if the file is damaged, or its entries do not match its name.
     private func load(_ name: BackupFileName) throws -> ChangesFile? {
         let bytes = try read(name)
         guard let file = try? ChangesFile(decoding: bytes) else { return nil }

@@ -1,5 +1,5 @@
-// A data folder for a node that joins a running cluster: it begins with what the cluster has, so that the log
-// has to bring no more than what came since.
+// Creates the data directory of a node that joins a running cluster. It starts from a backup, so only later
+// entries need to be replicated.
 import Consensus
 import NodeCore
 import Platform
@@ -7,8 +7,8 @@ import Primitives
 import Store
 import WAL
 
-/// Returns the key by which the cluster recognises a repeated request to join. It is kept in the data
-/// directory, which is created if it is missing.
+/// Returns the idempotency key of this node's join request. It is stored in the data directory, which is
+/// created if it is missing.
 public func joiningKey(in folder: String) throws(StartError) -> String {
     let disk = PosixDisk()
     let path = folder + "/joining"
@@ -33,8 +33,8 @@ public func joiningKey(in folder: String) throws(StartError) -> String {
     }
 }
 
-/// Makes the data folder of a member that has just been admitted, from a backup that was taken after that.
-/// A member that may have had a disk before starts without a vote. Returns the number of keys.
+/// Creates the data directory of a newly added member from a backup taken after it was added. A member that
+/// may have had a disk before starts without a vote. Returns the number of keys.
 public func joinCluster(
     _ configuration: NodeConfiguration, as id: UInt64, with backup: String, hasVote: Bool = true,
     telling tell: BackupListener
@@ -44,7 +44,7 @@ public func joinCluster(
     guard backup.keyspace.memberList.all.contains(where: { $0.id == own && $0.name == configuration.name })
     else {
         throw .failure(
-            "the cluster does not know a member '\(configuration.name)' with number \(own) any more")
+            "the cluster no longer has a member '\(configuration.name)' with ID \(own)")
     }
     let settings = RestoreSettings(
         dataDirectory: configuration.dataDirectory, nodeName: configuration.name,

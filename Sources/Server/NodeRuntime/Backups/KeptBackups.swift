@@ -1,4 +1,4 @@
-// Backups that a node writes by itself, every so often, best to another machine.
+// Backups that a node writes on a schedule, preferably to another machine.
 import API
 import Consensus
 import Diagnostics
@@ -9,18 +9,18 @@ import Replication
 import Store
 import Telemetry
 
-/// Which backups a node keeps by itself.
+/// The settings for a node's scheduled backups.
 public struct KeptBackups: Sendable {
-    /// Where, as the operator says it.
+    /// The directory or URL, as the operator gave it.
     let place: String
-    /// Nil: a directory.
+    /// Nil if the destination is a directory.
     private let bucket: BucketSettings?
-    /// How often one is written.
+    /// The time between full backups.
     let interval: Instant.Span
     let retention: BackupRetention
 
-    /// Backups in a directory, which is created if it is missing, or at the URL of a bucket, for which the
-    /// `AWS_…` variables are read.
+    /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
+    /// URL, for which the `AWS_…` variables are read.
     public init(
         to place: String, every interval: Instant.Span, count: Int, variables: VariableLookup
     ) throws(StartError) {
@@ -37,12 +37,12 @@ public struct KeptBackups: Sendable {
         do throws(BackupError) {
             bucket = try BucketSettings(place, variables: variables)
         } catch {
-            // The URL is left out: it may hold a password.
+            // The URL is omitted because it may contain a password.
             throw .usage("--backup-to: \(error)")
         }
     }
 
-    /// How often changes are copied: sixty times as often as backups are written, but once a second at most.
+    /// The time between incremental files: one sixtieth of the backup interval, but at least one second.
     var changesInterval: Instant.Span {
         max(.seconds(1), Instant.Span(nanoseconds: interval.nanoseconds / 60))
     }
@@ -54,7 +54,7 @@ public struct KeptBackups: Sendable {
 
 /// A full backup that incremental files can follow.
 struct BackupBase: Sendable {
-    /// What a file system needs beyond a backup's own bytes.
+    /// The space that a file system needs in addition to a backup's size.
     static let spareBytes = 64 << 10
 
     let id: BaseID
@@ -66,15 +66,16 @@ enum KeptBackup: Sendable {
     /// The destination was listed. `copied` is the last entry in this node's incremental files; `isFirst`
     /// means that it has no full backup there.
     case began(BackupBase, copied: LogIndex?, isFirst: Bool)
-    /// The backup is there. `untagged` counts the files of earlier releases with this node's name.
+    /// The backup was written. `untagged` counts the files of earlier releases with this node's name.
     case finished(BackupBase, retentionFailure: String?, untagged: Int)
 }
 
-/// How far the node is with them.
+/// The schedule and status of a node's full backups.
 struct BackupClock {
-    /// After a failure the next one is tried that soon.
+    /// The delay before a failed backup is retried.
     static let pause = Instant.Span.seconds(60)
-    /// A node may be out of service for so long, as in an election, before its backups count as failed.
+    /// How long a node may be out of date, for example during an election, before its backups count as
+    /// failed.
     static let grace = Instant.Span.seconds(5)
 
     let plan: KeptBackups
@@ -83,20 +84,20 @@ struct BackupClock {
     /// When the node next checks whether it is current and a backup is due.
     var next: Instant
     var due: Instant
-    /// When the last one became due.
+    /// When the last backup became due.
     var dueSince = (instant: Instant.zero, time: WallTime(milliseconds: 0))
-    /// The entry that the one which is due has to hold; nil until it is due.
+    /// The log index that the due backup must include; nil until a backup is due.
     var wanted: LogIndex?
     var isCopying = false
     /// The newest backup that is written or being written; nil after a failure that leaves none.
     var base: BackupBase?
-    /// The newest one that this process has completed.
+    /// The newest backup that this process has completed.
     var written: BackupBase?
     /// Whether the destination had no backup of this node when the last one began.
     var isFirst = false
     var lastSuccess: Instant?
     var notCurrentSince: Instant?
-    /// Whether the log does not reach back to the last changes that were copied.
+    /// Whether the log was compacted past the last entry in the incremental files.
     var hasGap = false
     var isOverdue = false
     var staleFailure, copyFailure, changesFailure, retentionFailure: String?
@@ -113,7 +114,7 @@ struct BackupClock {
     }
 }
 
-/// The series of these backups.
+/// The metrics of scheduled backups.
 struct BackupMetrics {
     private let failed, retentionFailed, age, interval: Metrics.Gauge
 
@@ -125,9 +126,9 @@ struct BackupMetrics {
             "parley_backup_retention_failed", help: "1 if expired backups could not be deleted.")
         age = metrics.gauge(
             "parley_backup_age_seconds",
-            help: "Time since the last backup, or the start of the node; 0 if it keeps none.")
+            help: "Time since the last backup, or since the node started; 0 if scheduled backups are off.")
         interval = metrics.gauge(
-            "parley_backup_interval_seconds", help: "Time between two backups; 0 if the node keeps none.")
+            "parley_backup_interval_seconds", help: "Time between scheduled backups; 0 if they are off.")
     }
 
     func set(_ clock: BackupClock, since start: Instant, at now: Instant, in metrics: inout Metrics) {

@@ -1,5 +1,5 @@
-// What changes between two backups: the entries of the log, copied to where the backups are. With them a
-// backup can be brought to any later time.
+// Incremental backups: the log entries between full backups, copied to the same destination. They allow a
+// restore to any later time.
 import Consensus
 import NodeCore
 import Platform
@@ -13,7 +13,7 @@ struct ChangesCopy: ~Copyable {
     let changes: ChangesFile
     let name: BackupFileName
     let plan: KeptBackups
-    /// The space that is left free for the next full backup, without which retention could not free any.
+    /// The space to leave free for the next full backup, without which retention could not free any.
     let reserve: Int
     let reports: Mailbox<NodeInput>
 
@@ -39,20 +39,20 @@ struct ChangesCopy: ~Copyable {
     }
 }
 
-/// How far the node is with the changes since its last backup.
+/// The progress of incremental backups since the last full backup.
 struct ChangesClock {
-    /// What is read of the log at a time has this token, which no request has.
+    /// The token of the log reads for incremental files. No request uses it.
     static let token = UInt64.max - 1
-    /// So many bytes of entries are gathered for one file.
+    /// The number of bytes of entries at which a file is written.
     static let mostBytes = 8 << 20
 
-    /// The last entry that the backups have.
+    /// The last entry that has been backed up.
     var last: LogIndex
     /// Describes that entry; nil until it was read from the log.
     var link: ChangesFile.Link?
-    /// When the next ones are copied; never while some are.
+    /// When the next file is due; `.never` while one is in progress.
     var next: Instant
-    /// The entries for the next file end here, and were all that was committed at that time.
+    /// The last index for the next file, and the time at which it was the last committed entry.
     var target: (index: LogIndex, time: WallTime?)?
     var gathered: [Entry] = []
     var bytes = 0
@@ -60,9 +60,10 @@ struct ChangesClock {
     var writingSince: WallTime?
     /// Describes the last entry of that file.
     var writingLink: ChangesFile.Link?
-    /// Whether the next file follows at once.
+    /// Whether the next file should be written immediately.
     var isUrgent = false
-    /// Whether a full backup has succeeded while incremental files failed: they may never fit.
+    /// Whether a full backup succeeded while incremental files were failing. Their entries may then be
+    /// skipped, since they may never fit.
     var maySkip = false
 
     /// Continues after a full backup.
@@ -74,7 +75,8 @@ struct ChangesClock {
     /// The first entry that has not been read.
     var unread: LogIndex { link == nil ? last : (gathered.last?.index ?? last).next }
 
-    /// The next snapshot will cut what the log holds now, which under load is sooner than the next copy.
+    /// Copies now: the next snapshot will compact the current log, and under load that happens before the
+    /// next scheduled copy.
     mutating func logWasCut(at now: Instant) {
         if next == .never { isUrgent = true } else { next = now }
     }

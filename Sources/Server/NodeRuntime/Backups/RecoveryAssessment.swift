@@ -8,7 +8,7 @@ import WAL
 /// a voter whose intact directory is present. A later configuration needed such a quorum too, so it would
 /// be in that log. The configuration before it had the same voters, or they are the outgoing ones.
 public struct RecoveryAssessment: Sendable {
-    /// The position of the most advanced directory in the list.
+    /// The index of the most advanced directory in the list.
     public let best: Int
     /// For each directory, why it does not count as a voter; nil if it does.
     public let exclusions: [String?]
@@ -23,7 +23,7 @@ public struct RecoveryAssessment: Sendable {
     }
 
     init(evidence all: [RecoveryEvidence]) throws(StartError) {
-        guard !all.isEmpty else { throw .usage("name the data directories that are left") }
+        guard !all.isEmpty else { throw .usage("specify the remaining data directories") }
         for (index, one) in all.enumerated() {
             for other in all[..<index] {
                 guard let conflict = other.conflict(with: one) else { continue }
@@ -38,9 +38,9 @@ public struct RecoveryAssessment: Sendable {
         let exclusions = all.indices.map { Self.exclusion(of: $0, in: all, configuration) }
         self.exclusions = exclusions
         let doubt =
-            "the last writes may have been on the others alone, so some may be missing."
+            "the last writes may have reached only the other nodes, so some may be missing."
         guard let configuration else {
-            (isComplete, verdict) = (false, "The directories do not record who the voters were: \(doubt)")
+            (isComplete, verdict) = (false, "The directories do not record the voters: \(doubt)")
             return
         }
         let present = Set(all.indices.filter { exclusions[$0] == nil }.map { all[$0].id })
@@ -61,7 +61,7 @@ public struct RecoveryAssessment: Sendable {
         of index: Int, in all: [RecoveryEvidence], _ configuration: Configuration?
     ) -> String? {
         let own = all[index]
-        if all[..<index].contains(where: { $0.id == own.id }) { return "this node was given already" }
+        if all[..<index].contains(where: { $0.id == own.id }) { return "this node is listed twice" }
         if let gap = all.lazy.filter({ $0.id == own.id }).compactMap(\.gap).first { return gap }
         if own.history == nil, all.contains(where: { $0.history != nil }) {
             return "it has no history identifier, so it may be of another history"
@@ -94,7 +94,7 @@ struct RecoveryEvidence: Sendable {
         (last.term, last.index) > (other.last.term, other.last.index)
     }
 
-    /// Returns in what the two directories are known to differ, or nil.
+    /// Returns how the two directories are known to conflict, or nil.
     fileprivate func conflict(with other: RecoveryEvidence) -> String? {
         if cluster != other.cluster { return "clusters" }
         if let history, let theirs = other.history, history != theirs {

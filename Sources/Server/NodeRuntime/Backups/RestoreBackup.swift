@@ -1,4 +1,4 @@
-// What is done with a backup's file where no cluster is needed.
+// Offline operations on a backup file: verification and restore.
 import API
 import Consensus
 import NodeCore
@@ -7,7 +7,7 @@ public import Primitives
 import Store
 import WAL
 
-/// What a backup holds.
+/// A summary of a backup's contents.
 public struct BackupSummary: Sendable {
     /// Its length in bytes.
     public let bytes: Int
@@ -15,33 +15,35 @@ public struct BackupSummary: Sendable {
     public internal(set) var revision: Revision
     /// The time of the last change.
     public internal(set) var time: WallTime
-    /// How many keys it has.
+    /// The number of keys.
     public internal(set) var keys: Int
 }
 
-/// Hears how far the work with a backup is: what is done, with how many bytes, of how many if that is known.
+/// Receives progress: the phase, the bytes processed, and the total if it is known.
 public typealias BackupListener = (_ work: String, _ bytes: Int, _ total: Int?) -> Void
 
-/// Reads a backup whole and compares all that its checksums and counts say.
+/// Reads a whole backup and verifies its checksums and counts.
 public func verifyBackup(
     _ path: String, telling tell: BackupListener = { _, _, _ in }
 ) throws(StartError) -> BackupSummary { try load(path, tell).summary }
 
-/// Makes the data folder of a member of a new cluster, which begins with what the backup holds: with the keys
-/// as they were at `time` (RFC 3339), if that is not nil.
+/// Creates the data directory of a member of a new cluster from a backup. If `time` (RFC 3339) is given, the
+/// keys are restored as of that time.
 public func restoreBackup(
     _ path: String, into configuration: NodeConfiguration, at time: String? = nil,
     changes: String? = nil, telling tell: BackupListener = { _, _, _ in }
 ) throws(StartError) -> BackupSummary {
     let instant = time.flatMap { parseInstant(Array($0.utf8)) }
-    if let time, instant == nil { throw .usage("--at \"\(time)\" is no time such as 2026-11-22T10:00:00Z") }
+    if let time, instant == nil {
+        throw .usage("--at \"\(time)\" is not a time such as 2026-11-22T10:00:00Z")
+    }
     let roster = try Roster(configuration)
     var backup = try load(path, tell)
     guard roster.members.count == 1 || backup.header.cluster != roster.cluster else {
         throw .usage(
-            "the backup is of a cluster with this name and these members, and a node that still has data of "
-                + "that one would take the new one for it: choose another --cluster-name, here and for "
-                + "parley serve")
+            "the backup is from a cluster with the same name and members, so a node with old data "
+                + "would mistake the new cluster for the old one: choose another --cluster-name, here and "
+                + "for parley serve")
     }
     if let instant, instant > backup.summary.time {
         do { try backup.goOn(to: instant, from: path, in: changes) } catch let error as StartError {
@@ -71,17 +73,18 @@ struct LoadedBackup {
     let header: CheckpointHeader
     var summary: BackupSummary
 
-    /// The last entry that it holds.
+    /// The last log entry that the backup includes.
     var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
 
     mutating func returnKeys(to instant: WallTime) throws(StartError) {
         guard keyspace.revision(notAfter: instant) != Revision(1) || keyspace.revision == Revision(1) else {
-            throw .failure("no key had been written by \(instant.rfc3339): the restore would have none")
+            throw .failure(
+                "no key had been written by \(instant.rfc3339): the restored cluster would be empty")
         }
         guard keyspace.returnKeys(to: instant) else {
             throw .failure(
-                "the history in the backup begins at \((keyspace.oldestTime ?? summary.time).rfc3339): take "
-                    + "an earlier backup")
+                "the history in the backup begins at \((keyspace.oldestTime ?? summary.time).rfc3339): "
+                    + "use an earlier backup")
         }
         summary.keys = keyspace.count
     }
@@ -105,7 +108,7 @@ func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBa
             summary: BackupSummary(
                 bytes: offset, revision: header.revision, time: header.lastTime, keys: keyspace.count))
     } catch let error as CheckpointError {
-        throw .failure("\(path) is no sound backup: \(words(error))")
+        throw .failure("\(path) is not a valid backup: \(words(error))")
     } catch  where (try? Files.list(path)) != nil {
         throw .failure("\(path) is a directory: name one of the .parley files in it")
     } catch {
@@ -115,9 +118,9 @@ func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBa
 
 private func words(_ error: CheckpointError) -> String {
     switch error {
-    case .notACheckpoint: "it does not begin as a backup does"
-    case .unknownVersion(let version): "a later release made it (form \(version))"
-    case .truncated: "its end is missing"
+    case .notACheckpoint: "it has no backup header"
+    case .unknownVersion(let version): "it was written by a later release (format \(version))"
+    case .truncated: "it is truncated"
     case .corrupt(let offset, let reason): "the block at byte \(offset) is damaged (\(reason))"
     }
 }

@@ -1,5 +1,5 @@
 import Cryptography
-// Signed requests to a store with the interface of Amazon's S3, with bounded retries.
+// Signed requests to an S3-compatible store, with bounded retries.
 import Curl
 import Platform
 import Primitives
@@ -20,7 +20,7 @@ struct S3Error: Error, CustomStringConvertible {
     }
 }
 
-/// As much of XML as S3's responses need.
+/// A minimal XML reader for S3 responses.
 struct S3Document {
     let text: String
 
@@ -62,20 +62,20 @@ struct S3Document {
     }
 }
 
-/// Belongs to one thread.
+/// Not thread-safe: each thread has its own client.
 final class S3Client {
     struct Request {
-        /// S3's name for it, which error messages give so that a missing permission can be found.
+        /// The S3 action name. Error messages include it, so that a missing permission can be identified.
         let action: String
         let method: String
         let url: String
         var query: [String: String] = [:]
         var body: [UInt8]?
-        /// How often it is sent while the store throttles or fails.
+        /// The maximum number of attempts while the store throttles or fails.
         var attempts = 7
     }
 
-    /// How often a request without any response is sent: each attempt may take the whole timeout.
+    /// The maximum number of attempts that get no response. Each may take the whole timeout.
     private static let attemptsWithoutResponse = 4
 
     private let source: S3CredentialSource

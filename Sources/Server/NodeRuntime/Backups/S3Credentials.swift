@@ -28,7 +28,7 @@ extension S3Credentials {
     }
 }
 
-/// Where credentials come from. No metadata service is ever contacted.
+/// The source of the credentials. No metadata service is ever contacted.
 enum S3CredentialSource: Equatable, Sendable {
     case fixed(S3Credentials)
     /// Read again for each request, so that another program can rotate them.
@@ -40,7 +40,7 @@ enum S3CredentialSource: Equatable, Sendable {
             self = .fixed(S3Credentials(key: key, secret: secret, token: variables("AWS_SESSION_TOKEN")))
             return
         }
-        // A file that was named may appear later, which must not keep the node from starting.
+        // An explicitly named file may appear later, so its absence must not prevent startup.
         let standard = variables("HOME").map { "\($0)/.aws/credentials" }
         let path =
             variables("AWS_SHARED_CREDENTIALS_FILE") ?? standard.flatMap { access($0, F_OK) == 0 ? $0 : nil }

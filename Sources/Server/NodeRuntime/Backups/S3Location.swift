@@ -1,4 +1,4 @@
-// The URLs by which --backup-to names a bucket.
+// Parses the bucket URLs of --backup-to.
 import HTTP
 import Primitives
 
@@ -21,7 +21,7 @@ struct S3Location: Equatable, Sendable {
     private(set) var alternative: Address?
     let region: String
 
-    /// Reads `s3://bucket/prefix`, `https://host/bucket/prefix` or `https://bucket.host/prefix`.
+    /// Parses `s3://bucket/prefix`, `https://host/bucket/prefix` or `https://bucket.host/prefix`.
     init(_ text: String, variables: VariableLookup) throws(BackupError) {
         let url = try SplitURL(text)
         let configured = variables("AWS_REGION") ?? variables("AWS_DEFAULT_REGION") ?? "us-east-1"
@@ -87,8 +87,8 @@ struct S3Location: Equatable, Sendable {
 
 private struct SplitURL {
     static let malformed = BackupError(
-        "a bucket is written https://host/bucket/prefix, https://bucket.host/prefix or s3://bucket/prefix, "
-            + "in letters, digits and .-_~")
+        "a bucket URL must be https://host/bucket/prefix, https://bucket.host/prefix or "
+            + "s3://bucket/prefix, in letters, digits and .-_~")
 
     let scheme, host: String
     let path: [String]
@@ -109,7 +109,6 @@ private struct SplitURL {
     }
 }
 
-/// The text as it appears in a URL.
 func percentEncoded(_ text: String) -> String {
     var bytes: [UInt8] = []
     Percent.encode(text.utf8, into: &bytes)

@@ -1,4 +1,4 @@
-// What data folders still hold whose nodes can't run any more, since most of them are lost.
+// Reads the surviving data directories of a cluster that has permanently lost its quorum.
 import Consensus
 import NodeCore
 import Platform
@@ -7,41 +7,42 @@ import Replication
 import Store
 import WAL
 
-/// The state that a data folder holds.
+/// The state recovered from one data directory.
 public struct SavedFolder: Sendable {
     /// The node's name.
     public let node: String
     /// The last entry of its log.
     public let last: (index: LogIndex, term: Term)
-    /// The store's revision after that.
+    /// The store's revision after that entry.
     public let revision: Revision
     /// The time of the last change.
     public let time: WallTime
-    /// How many keys there are.
+    /// The number of keys.
     public let keys: Int
-    /// Tells clusters apart.
+    /// The cluster's ID.
     public let cluster: ClusterID
 
     private let keyspace: Keyspace
     let evidence: RecoveryEvidence
 
-    /// Reads a folder as its node would when it starts, and takes all of its log for committed: whoever was
-    /// answered must not lose anything only because nobody is left to say so.
+    /// Reads a directory as its node would at startup, but treats the whole log as committed. An acknowledged
+    /// write must not be lost just because no quorum is left to confirm it.
     public init(_ path: String) throws(StartError) {
         let disk = UntouchedDisk()
         do {
             guard try disk.list(path).contains("identity") else {
-                throw StartError.failure("\(path) is no node's data folder")
+                throw StartError.failure("\(path) is not a node's data directory")
             }
             guard let identity = try DataFolder(disk: disk, path: path).identity else {
-                throw StartError.failure("\(path) is no node's data folder")
+                throw StartError.failure("\(path) is not a node's data directory")
             }
             if case .diverged = try OutOfServiceMarker.read(from: path, on: disk) {
                 throw StartError.failure(
                     "the state in \(path) has diverged from the majority's: leave it out, or delete its file "
                         + "'diverged' if nothing better is left")
             }
-            // Without voters of its own, the replay yields only a configuration that the directory records.
+            // With no initial voters, the replay yields only a configuration that the directory itself
+            // records.
             var settings = RestoreSettings(
                 dataDirectory: path, nodeName: identity.nodeName, cluster: identity.cluster, voters: [],
                 options: Raft.Options(id: identity.node))
@@ -62,9 +63,9 @@ public struct SavedFolder: Sendable {
                 evidence.configuration = Configuration(voters: state.memberList.all.map(\.id))
             }
             if standing?.hasVote == false {
-                evidence.gap = "its disk was replaced, and it did not have everything yet"
+                evidence.gap = "its disk was replaced, and it had not caught up yet"
             } else if restored.log.recovered.isCutShort {
-                evidence.gap = "its log was cut short"
+                evidence.gap = "its log was truncated"
             }
             (node, cluster, keyspace, self.evidence) = (identity.nodeName, identity.cluster, state, evidence)
         } catch let error as StartError {
@@ -76,7 +77,7 @@ public struct SavedFolder: Sendable {
         (revision, time, keys) = (keyspace.revision, keyspace.lastTime, keyspace.count)
     }
 
-    /// Gives what it holds as a backup, piece by piece.
+    /// Writes the state as a backup, chunk by chunk.
     public func backUp<Failure: Error>(_ write: ([UInt8]) throws(Failure) -> Void) throws(Failure) {
         let configuration = evidence.configuration ?? Configuration(voters: [evidence.id])
         var source = Store.CheckpointWriter(

@@ -27,7 +27,7 @@ final class HTTPTransport: EnvironmentAccess {
     // MARK: Turns
 
     var deadline: Instant {
-        // What an answer or a flush has surfaced is for the next turn.
+        // Input produced by a response or a flush is handled in the next turn, without waiting.
         inbound.isEmpty ? server.deadline : .zero
     }
 
@@ -46,7 +46,7 @@ final class HTTPTransport: EnvironmentAccess {
 
     func forEachEvent(_ body: (Event) -> Void) {
         var index = 0
-        // Answering a request may bring the next pipelined one into the inbox.
+        // Responding to a request may append the next pipelined one to the queue.
         while index < inbound.count {
             let event = inbound[index]
             index += 1

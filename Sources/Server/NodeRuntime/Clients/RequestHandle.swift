@@ -13,7 +13,7 @@ struct RequestHandle: Hashable, Sendable {
 }
 
 extension RequestHandle {
-    /// Slot and generation as one number.
+    /// The slot and generation packed into one number.
     var rawValue: UInt64 { UInt64(slot) << 32 | UInt64(generation) }
 
     init(rawValue: UInt64) {

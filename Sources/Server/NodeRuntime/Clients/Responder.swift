@@ -63,7 +63,7 @@ final class Responder: LoopComponent {
     /// Makes every component drop its state for a request that was aborted, or whose client is gone.
     func notifyClosed(_ handle: RequestHandle) { onClosed(handle) }
 
-    /// A request is answered, or its answer begins.
+    /// Records that a request's response was sent or has started.
     func recordResponse(on handle: RequestHandle, _ response: borrowing Response) {
         if let request = inFlight.end(handle) { recordResponse(to: request, response) }
     }
@@ -73,7 +73,7 @@ final class Responder: LoopComponent {
         auditor.recordResponse(to: request, response)
     }
 
-    /// Adds to an answer what its request has asked to be told of this node as a process.
+    /// Adds the trace and clock headers that the request asked for to its response.
     func addHeaders(to response: inout Response, for handle: RequestHandle) {
         if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: nativeAPI) }
         if let time = clocks.takeResponseTime(for: handle) { nativeAPI.add(time, to: &response) }
@@ -94,7 +94,7 @@ final class Responder: LoopComponent {
         requestID: RequestID? = nil, lag: Int64? = nil, explanation: AnswerContext.Explanation? = nil,
         isExpected: Bool = false
     ) {
-        // That there is no leader is an answer to the question who leads.
+        // "No leader" in response to a query for the leader is not counted as a rejection.
         if !isExpected { doctor.refused(code, at: now) }
         var context = core.responseContext()
         context.requestID = requestID
@@ -104,7 +104,7 @@ final class Responder: LoopComponent {
         send(handle, api.problem(code, detail: detail, traits: traits, context: context))
     }
 
-    /// Whether a request may go on here; else it was answered with a redirect or a refusal.
+    /// Returns whether a request is handled on this node; if not, it was redirected or rejected.
     func mayServeLocally(
         _ routing: Routing, _ target: [UInt8], _ traits: RequestTraits, on handle: RequestHandle
     ) -> Bool {
@@ -125,7 +125,7 @@ final class Responder: LoopComponent {
         return false
     }
 
-    /// Begins an answer whose body comes in parts.
+    /// Starts a response whose body is sent in chunks.
     func sendInParts(
         _ handle: RequestHandle, _ head: consuming Response, length: Int? = nil, _ body: LongBody.Source
     ) {
@@ -137,7 +137,7 @@ final class Responder: LoopComponent {
         }
     }
 
-    /// Sends a long body that is there already: in parts too, for to copy all of it at once takes long.
+    /// Sends a large rendered body in chunks, because copying it all at once would be slow.
     func sendInParts(_ handle: RequestHandle, _ response: consuming Response) {
         let body = response.body
         response.body = []

@@ -12,7 +12,7 @@ import WAL
 final class ResponseBuffers: LoopComponent {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
-    /// Long bodies on their way.
+    /// Large response bodies that are being sent.
     private var bodies: [RequestHandle: LongBody] = [:]
     /// Bytes that unsent responses may use. It follows the free memory.
     var limit = Int.max
@@ -35,22 +35,24 @@ final class ResponseBuffers: LoopComponent {
     /// The memory of responses that clients have not read yet.
     var byteCount: Int { bodies.values.reduce(transport.bufferedOutput) { $0 + $1.byteCount } }
 
-    /// Whether output that could also wait may be built. The last quarter is kept for what would be rejected.
+    /// Whether deferrable output may be rendered. The last quarter of the limit is reserved for responses
+    /// that would otherwise be rejected.
     var hasSpareMemory: Bool { fits(limit / 4 * 3) }
 
     private func fits(_ limit: Int) -> Bool {
-        // The first test saves the sum over all long bodies.
+        // The first test avoids summing over all large bodies.
         transport.bufferedOutput < limit && byteCount < limit
     }
 
     static var smallOutput: Int { 4 << 10 }
 
-    /// Whether a connection may get more output. A little is always allowed, so that small reads go on.
+    /// Whether more output may be buffered for a connection. A small amount is always allowed, so that small
+    /// reads keep working.
     func mayBuffer(_ count: Int, on handle: RequestHandle) -> Bool {
         transport.outputCount(of: handle) + count <= Self.smallOutput || fits(limit)
     }
 
-    /// Gives every long body its next part, if the client has taken most of the last one.
+    /// Sends the next chunk of each large body whose client has read most of the previous one.
     private func sendNextParts() {
         guard !bodies.isEmpty else { return }
         for handle in bodies.keys.sorted(by: { $0.slot < $1.slot }) where isReady(handle) {
@@ -60,7 +62,7 @@ final class ResponseBuffers: LoopComponent {
                 continue
             }
             if transport.write(handle, part) { continue }
-            // A single value may need more room than there is beside what waits.
+            // A single large value may not fit beside the data that is already queued.
             if transport.isWaiting(handle) {
                 bodies[handle]?.putBack(part)
             } else {
@@ -69,7 +71,7 @@ final class ResponseBuffers: LoopComponent {
         }
     }
 
-    /// Whether a long body could go on at once.
+    /// Whether any large body is ready for its next chunk.
     private var hasReadyBody: Bool { !bodies.isEmpty && bodies.keys.contains { isReady($0) } }
 
     private func isReady(_ handle: RequestHandle) -> Bool {
@@ -79,10 +81,10 @@ final class ResponseBuffers: LoopComponent {
         return !body.needsMemory || hasSpareMemory
     }
 
-    /// Unsent bytes that the kernel takes of a large response. It would take megabytes, which count against a
-    /// container's memory but not against the budget.
+    /// The limit on unsent bytes of a large response in the kernel. By default it would buffer megabytes,
+    /// which count against a container's memory but not against the budget.
     static var largeOutputInKernel: Int32 { 256 << 10 }
 
-    /// Bytes of a long body that may wait for a slow client.
+    /// The number of bytes of a large body that may be queued for a slow client.
     private static var streamBuffer: Int { 64 << 10 }
 }

@@ -8,23 +8,23 @@ struct RequestServices {
     let core: ReplicaCore
     let transport: any ClientTransport
 
-    /// The requests that clients wait for.
+    /// The client requests in flight.
     let inFlight = RequestsUnderWay()
-    /// Who asks for what, while there are users with rights.
+    /// The callers of the requests in flight, while authentication is enabled.
     let callers = Callers()
-    /// Answers that are held back.
+    /// Requests that wait for an event.
     let waiters = Waiters()
-    /// Streams of whatever else there is news of.
+    /// All other open streams.
     let streams = Streams()
     let inboxes: Inboxes
-    /// What was sent to inboxes.
+    /// The delivery records of the messages that this node sent.
     let outbox = Outbox()
     let metrics = NodeMetrics()
-    /// What is noted for who asks what is wrong.
+    /// Observations for `parley doctor`.
     let doctor = Doctor()
-    /// The steps that the node's algorithms took.
+    /// The recent state transitions of the node's algorithms.
     let trail: TransitionTrail
-    /// Who asked for what, in memory and in a file, if there is one.
+    /// The audit records in memory, and the audit file if there is one.
     let auditTrail: AuditTrail
 
     let lagTracker: ReplicaLagTracker

@@ -19,7 +19,7 @@ final class ConsistencyChecker: LoopComponent {
     private let responder: Responder
     private let formatLevels: FormatLevelManager
     private let serviceState: OutOfServiceHandler
-    /// More requests for `/verify` are rejected.
+    /// The maximum number of waiting `/verify` requests. Further ones are rejected.
     private static let maxRequests = 64
     /// How long such a request waits while the node is not current with a leader.
     private static let leaderTimeout = Instant.Span.seconds(3)
@@ -148,7 +148,7 @@ final class ConsistencyChecker: LoopComponent {
         }
     }
 
-    /// The figures for the doctor and the metrics.
+    /// The statistics for the doctor and the metrics.
     var stats: ConsistencyFigures {
         let state = core.node.consistency
         var stats = ConsistencyFigures()

@@ -3,7 +3,7 @@ import NodeCore
 import Primitives
 import Telemetry
 
-/// The series on the comparison of states, and on being out of service.
+/// The metrics for replica state comparison and for being out of service.
 struct ConsistencyMetrics {
     private let outOfService, diverged, comparisons, age: Metrics.Gauge
 
@@ -16,10 +16,10 @@ struct ConsistencyMetrics {
         comparisons = metrics.gauge(
             in: metrics.family(
                 "parley_state_comparisons_total", .total,
-                help: "Times that this replica's digest was compared with another one's."))
+                help: "Comparisons of this replica's state digest with another replica's."))
         age = metrics.gauge(
             "parley_state_comparison_age_seconds",
-            help: "Time since the last of them, or the node's start; 0 if none is possible.")
+            help: "Time since the last state comparison, or since the node started; 0 if none is possible.")
     }
 
     func set(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?, in metrics: inout Metrics)

@@ -4,7 +4,7 @@ import Replication
 import Store
 import Synchronization
 
-/// Hashes one frozen state on a thread of its own, which ends with the job.
+/// Hashes one frozen state on a dedicated thread, which ends with the job.
 final class DigestJob: Sendable {
     private let isCancelled = Atomic(false)
 
@@ -22,7 +22,7 @@ final class DigestJob: Sendable {
 
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
-    /// Works a quarter of the time. Returns nil if the job was cancelled or memory ran short.
+    /// Runs at a 25% duty cycle. Returns nil if the job was cancelled or memory ran low.
     private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> UInt64? {
         while !isCancelled.load(ordering: .relaxed), hasMemory() {
             let start = Clock.now()

@@ -95,7 +95,7 @@ final class OutOfServiceHandler: LoopComponent {
         endClientRequests(reason)
     }
 
-    /// Keeps a node out of service that was so before its restart. Called before the first turn.
+    /// Keeps a node out of service if it was before its restart. Called before the first turn.
     func restore() throws(StartError) {
         let reason: OutOfService?
         do throws(DiskError) {
@@ -119,11 +119,12 @@ final class OutOfServiceHandler: LoopComponent {
             markerRetry = min(markerRetry, now + .seconds(1))
             guard !hasLoggedMarkerFailure else { return }
             hasLoggedMarkerFailure = true
-            report(.warning("the data directory can't record yet that the node is out of service: \(error)"))
+            report(
+                .warning("cannot yet record in the data directory that the node is out of service: \(error)"))
         }
     }
 
-    /// The reason has ended by itself.
+    /// Resumes service after the cause has cleared by itself.
     private func returnToService() {
         core.outOfService = nil
         doctor.diagnosis = nil
@@ -139,7 +140,7 @@ final class OutOfServiceHandler: LoopComponent {
             } else if streams.has(handle) {
                 transport.endStream(handle)
             } else {
-                // A partial body must not pass for a whole one.
+                // The client must not mistake a partial body for a complete one.
                 transport.close(handle)
             }
             responder.notifyClosed(handle)
@@ -161,7 +162,7 @@ final class OutOfServiceHandler: LoopComponent {
             reason: core.outOfService?.message(node: configuration.name) ?? "it is in service")
     }
 
-    /// The doctor's view of it.
+    /// The service status for the doctor.
     var stats: [any Judged] {
         guard let outOfService = core.outOfService else { return validator.foreignCallerStats }
         return [

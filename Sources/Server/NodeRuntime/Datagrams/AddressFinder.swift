@@ -1,16 +1,16 @@
-// Peers are given by URLs whose hosts may be names, and names are looked up by blocking: so threads do that,
-// again and again, because addresses change where containers come and go.
+// Peer URLs may contain host names. DNS lookups block, so they run on separate threads, and they are repeated
+// because container addresses change.
 import Diagnostics
 import Platform
 import Primitives
 
-/// Looks the peers' names up, each on a thread of its own: a slow name server and a dead name hold up nothing
-/// but that name.
+/// Resolves each peer's host name on its own thread, so that a slow or failing lookup delays only that peer.
 struct AddressFinder: Sendable {
-    /// Takes what a peer's `host:port` stands for; false if it could not, and wants to be told again.
+    /// Receives the addresses of a peer's `host:port`. Returns false if they could not be delivered and
+    /// should be reported again.
     typealias Report = @Sendable (_ peer: NodeID, _ place: String, _ found: [SocketAddress]) -> Bool
 
-    /// Is told how a name was looked up: how long that took, and whether anything was found.
+    /// Receives the duration of each lookup and whether it succeeded.
     typealias Tell = @Sendable (_ peer: NodeID, _ place: String, Instant.Span, _ isFound: Bool) -> Void
 
     private let report: Report
@@ -25,7 +25,7 @@ struct AddressFinder: Sendable {
         for peer in peers { try seek(peer.id, at: peer.url) }
     }
 
-    /// Looks for a peer at this URL from now on.
+    /// Starts resolving a peer at this URL, replacing any earlier URL.
     mutating func seek(_ peer: NodeID, at url: String) throws(SystemError) {
         let inboxes = try Seeker.Inboxes()
         let place = String(url.firstRange(of: "://").map { url[$0.upperBound...] } ?? url[...])
@@ -34,23 +34,22 @@ struct AddressFinder: Sendable {
         seekers.updateValue(inboxes, forKey: peer)?.finish()
     }
 
-    /// Looks for a peer no more.
+    /// Stops resolving a peer.
     mutating func forget(_ peer: NodeID) { seekers.removeValue(forKey: peer)?.finish() }
 
-    /// A peer did not answer, or somebody else did: it may have moved.
+    /// Resolves a peer again. It may have moved if it did not respond, or if another node responded.
     func lookAgain(for peer: NodeID) { _ = seekers[peer]?.wishes.post(()) }
 
-    /// Ends the threads. Nobody waits for that: to look a name up may take longer than a node may take to
-    /// stop.
+    /// Stops the threads without waiting for them, because a lookup may outlast the shutdown timeout.
     func stop() {
         for inboxes in seekers.values { inboxes.finish() }
     }
 }
 
-/// The thread that looks one name up.
+/// The thread that resolves one host name.
 private struct Seeker: ~Copyable {
     struct Inboxes: Sendable {
-        /// Rings when the thread should look again, or see that it is to end.
+        /// Wakes the thread to resolve again or to stop.
         let wishes: Mailbox<Void>
         let end: Mailbox<Void>
 
@@ -65,9 +64,9 @@ private struct Seeker: ~Copyable {
         }
     }
 
-    /// How long it waits before it looks again: at least, and if nobody asks for it.
+    /// The minimum time between lookups, and the time between unrequested ones.
     private static let pause = Instant.Span.seconds(1), renewal = Instant.Span.seconds(30)
-    /// The latter after a slow answer or none, of which the doctor warns until the next one.
+    /// The refresh interval after a slow or failed lookup, about which the doctor warns until the next one.
     private static let renewalInTrouble = Instant.Span.seconds(4)
 
     let peer: NodeID
@@ -85,9 +84,9 @@ private struct Seeker: ~Copyable {
             let took = Clock.now() - start
             tell(peer, place, took, !found.isEmpty)
             let names = Set(found.map(\.description))
-            // What was found once stays good while the name server is away.
+            // The last addresses stay valid while the name server is unreachable.
             if !found.isEmpty, names != known, report(peer, place, found) { known = names }
-            // Numbers stay what they are.
+            // A numeric address never changes.
             if known == [place] { return }
             if isPlanted(.keepsFirstAddress) { return }
             let next = Clock.now() + Self.pause

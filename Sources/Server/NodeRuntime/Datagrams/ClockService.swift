@@ -13,11 +13,11 @@ final class ClockService: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let datagrams: Datagrams
-    /// What this node, as a process, knows of the order of events.
+    /// This node's logical clocks.
     private var logical: ProcessClocks
-    /// What time it is.
+    /// Monitors and corrects the wall clock.
     let wallClock = ClockWatch()
-    /// The requests under way that carried a time.
+    /// The requests in flight that carried a timestamp.
     private var timestamped: Set<RequestHandle> = []
 
     init(environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams) {
@@ -25,7 +25,7 @@ final class ClockService: LoopComponent {
         self.core = core
         self.datagrams = datagrams
         logical = ProcessClocks(name: environment.configuration.name)
-        // The first event is the start.
+        // Starting up counts as the first event.
         tick()
     }
 
@@ -87,8 +87,8 @@ final class ClockService: LoopComponent {
         return status
     }
 
-    /// Takes over the time that a peer's batch carries, or counts that it can't be right. What the batch says
-    /// is taken either way: nothing that is agreed on depends on clocks.
+    /// Merges the timestamp of a peer's batch, or counts it as rejected. The batch is processed either way,
+    /// because consensus does not depend on clocks.
     func observeClock(of envelope: Envelope) {
         guard let time = envelope.clock else { return }
         do throws(ClockError) {

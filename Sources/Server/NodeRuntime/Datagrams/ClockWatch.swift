@@ -1,32 +1,32 @@
-// What time it is for the node: the machine's clock, or what most of the nodes agree on where that is wrong.
+// The node's wall-clock time: the machine's clock, or the majority's time if that clock is wrong.
 import API
 import Clocks
 import Platform
 import Primitives
 
-/// Watches over the node's clock.
+/// Monitors and corrects the node's wall clock.
 ///
-/// An object of the node loop's, and of nobody else, like ``Datagrams``.
+/// Only the node loop uses it. It is a class for the same reason as ``DatagramTransport``.
 final class ClockWatch {
-    /// Hybrid times of peers that were not taken over, because they are too far ahead.
+    /// The number of peer hybrid timestamps that were rejected for being too far ahead.
     private(set) var refused: UInt64 = 0
-    /// What is to be told.
+    /// Warnings that have not been logged yet.
     private(set) var warnings: [String] = []
 
     private var causes: [(cause: ClockCause, correction: Int64)] = []
     private var trust = ClockGuard()
     private var lastRefusal: Instant?
-    /// When this node started, and what the log's time was then.
+    /// When this node started, and the log's time at that moment.
     private var start: (at: Instant, time: WallTime)?
-    /// For so long after its start a node waits for the others' clocks before it believes its own.
+    /// How long after startup a node waits for its peers' clocks before it trusts its own.
     private static let patience = Instant.Span.seconds(5)
 
-    /// Whether the machine's clock is far from what most of the nodes' clocks agree on.
+    /// Whether the machine's clock is far from the majority's time.
     var isWrong: Bool { trust.isWrong }
-    /// What is added to the machine's clock, in microseconds.
+    /// The offset added to the machine's clock, in microseconds.
     var correction: Int64 { trust.correction }
 
-    /// Civil time, corrected if need be.
+    /// Returns the wall-clock time, corrected if necessary.
     func civilTime(at now: Instant, _ probes: ClockProbes) -> WallTime {
         let clock = Clock.wallMicroseconds()
         if trust.isDue(at: now, clock: clock) {
@@ -38,20 +38,20 @@ final class ClockWatch {
                 let by = Double(abs(trust.correction)) / 1_000_000
                 let side = trust.correction < 0 ? "ahead of" : "behind"
                 warnings.append(
-                    "this machine's clock is \(by) s \(side) what most of the nodes agree on: "
-                        + "their time is used instead")
-            case .agreed, .alone: warnings.append("this machine's clock is used again")
+                    "this machine's clock is \(by) s \(side) the time that a majority of nodes agree "
+                        + "on: using their time instead")
+            case .agreed, .alone: warnings.append("using this machine's clock again")
             case nil: break
             }
         }
         return WallTime(milliseconds: (clock + trust.correction) / 1_000)
     }
 
-    /// What time it is for the log, whose last time is `last` and can't go back by itself.
+    /// Returns the timestamp for a new log entry. The log's time, `last`, cannot go back by itself.
     ///
-    /// As long as no majority of the clocks agrees, each of them may be hours ahead. Then the earliest one
-    /// counts that is not behind the log: if it is wrong the log can still go forward. And who knows no other
-    /// clock yet lets the log's time go on from where it was.
+    /// Until a majority of the clocks agree, any of them may be hours ahead. The earliest clock that is not
+    /// behind the log is then used: if it is wrong, the log can still move forward. A node that knows no
+    /// other clock yet advances the log's time from where it was.
     func logTime(_ wall: WallTime, after last: WallTime, at now: Instant, _ probes: ClockProbes) -> WallTime {
         let start = start ?? (now, last)
         self.start = start
@@ -65,16 +65,16 @@ final class ClockWatch {
         return max(last, min(wall, passed))
     }
 
-    /// A peer's time could not be taken over. Told once a minute.
+    /// Counts a rejected peer timestamp. Warns at most once a minute.
     func refuse(_ error: ClockError, of peer: String, at now: Instant) {
         refused += 1
         guard case .ahead(let milliseconds, _) = error else { return }
         if let lastRefusal, now - lastRefusal < .seconds(60) { return }
         lastRefusal = now
-        warnings.append("\(peer)'s hybrid clock is \(milliseconds) ms ahead of this node's: not followed")
+        warnings.append("\(peer)'s hybrid clock is \(milliseconds) ms ahead of this node's: ignoring it")
     }
 
-    /// Changes of the trust in this node's clock since this was called last.
+    /// Removes and returns the pending transitions between a trusted and a corrected clock.
     func takeSteps(of node: String) -> [TransitionTrail.Step] {
         defer { causes.removeAll() }
         return causes.map { change in

@@ -1,4 +1,4 @@
-// What links have to do with global snapshots, and what a node tells of one.
+// The link layer's part in global snapshots, and the encoding of a node's contribution.
 import API
 import Clocks
 import Links
@@ -6,43 +6,44 @@ import Primitives
 import Replication
 import Store
 
-// Not on the loop: each function that borrows it takes the compiler seconds.
+// Not an extension of the node loop, because each function that borrows the loop takes seconds to compile.
 extension LinkLayer {
-    /// Begins a snapshot; nil if one that this node began is under way, or too many others are.
+    /// Starts a global snapshot. Returns nil if this node already has one in progress, or too many others are
+    /// in progress.
     func beginCut(without absent: Set<NodeID>, at now: Instant) -> CutID? {
         progress { $0.begin(without: absent, at: now, into: &$1) }
     }
 
-    /// Ends one, and answers what came of it.
+    /// Ends a snapshot and returns its result.
     @discardableResult func endCut(_ id: CutID, at now: Instant) -> CutRecord? {
         progress { $0.end(id, at: now, into: &$1) }
     }
 
-    /// Takes what a peer tells of a snapshot.
+    /// Handles a peer's snapshot message.
     func hear(cut bytes: [UInt8], from peer: NodeID, at now: Instant) {
         progress { $0.receive(bytes[...], from: peer, at: now, into: &$1) }
     }
 
-    /// Another process of a peer's has answered, or the first one.
+    /// Records the first or a new process of a peer.
     func meet(_ process: UInt64, of peer: NodeID) { progress { $0.meet(process, of: peer, into: &$1) } }
 
-    /// A message for an inbox came, and is about to be taken: it may be the first that tells of a snapshot,
-    /// or have been on its way during one.
+    /// Called before a received message enters an inbox. It may be the first to announce a snapshot, or may
+    /// have been in flight during one.
     func noteForCuts(_ words: Spoken, to inbox: String, from peer: NodeID, at now: Instant) {
         guard !cuts.isIdle || !words.cuts.isEmpty else { return }
         let piece = CutItem.message(words, to: inbox, isInInbox: false).encoded()
         progress { $0.arrive(from: peer, after: words.cuts, piece: piece, at: now, into: &$1) }
     }
 
-    /// Hands over the state of this node, which knows the log up to there.
+    /// Records this node's state, as of the applied log index `index`.
     func record(_ id: CutID, _ state: [[UInt8]]?, at index: LogIndex) {
         progress { $0.record(id, state, at: index.rawValue, into: &$1) }
     }
 
-    /// A logged message is about to be shown: it may be the first that tells of a snapshot.
+    /// Called before a logged message is delivered, because it may be the first to announce a snapshot.
     func take(_ letter: CutLetter, at now: Instant) { progress { $0.take(letter, at: now, into: &$1) } }
 
-    /// This node has learned of logged messages to an inbox here.
+    /// Records newly applied logged messages for a local inbox.
     func noteForCuts(_ messages: [LoggedMessage], to inbox: String) {
         for message in messages {
             let piece = CutItem.logged(message.number, Spoken(message, to: inbox), to: inbox).encoded()
@@ -50,7 +51,7 @@ extension LinkLayer {
         }
     }
 
-    /// This node has applied the log up to there.
+    /// Records that this node has applied the log up to `index`.
     func reach(_ index: LogIndex) { progress { $0.reach(index.rawValue, into: &$1) } }
 
     private func progress<Result>(_ body: (inout Cuts, inout [Cuts.Effect]) -> Result) -> Result {
@@ -68,10 +69,10 @@ extension LinkLayer {
 }
 
 extension GlobalSnapshot {
-    /// Makes it of what was told.
+    /// Assembles a snapshot from the nodes' contributions.
     init(_ record: CutRecord, _ roster: Roster, _ participants: [Participant], at wall: WallTime) {
         self.init(id: record.id)
-        // A node that learns of a logged message while it records may tell it twice.
+        // A node that learns of a logged message while recording may report it twice.
         var numbers: Set<UInt64> = []
         for part in record.parts {
             let home = roster.name(of: part.node)
@@ -99,15 +100,15 @@ extension GlobalSnapshot {
     }
 }
 
-/// A part of what a node tells of a snapshot. Its form: what it is, the participant's name as a sized text,
-/// and behind their lengths the state and its clocks, or the message, a logged one behind its
-/// number.
+/// One item of a node's contribution to a snapshot. Encoding: the kind, the length-prefixed participant name,
+/// then the length-prefixed state and its clocks, or the length-prefixed message. A logged message is
+/// preceded by its number.
 enum CutItem {
-    /// What a participant, or the node, shows.
+    /// The published state of a participant or of the node.
     case process(String, ParticipantState?)
-    /// A message for an inbox, which it had come to or not.
+    /// A message that is either in its inbox or still in flight.
     case message(Spoken, to: String, isInInbox: Bool)
-    /// A message that stands in the state, with its number.
+    /// A message stored in the replicated state, with its number.
     case logged(UInt64, Spoken, to: String)
 
     private enum Kind: UInt8 { case silent = 0, process, waiting, underWay, logged }
@@ -137,7 +138,7 @@ enum CutItem {
         return writer.take()
     }
 
-    /// The items of a piece, one after the other; those behind one that makes no sense are left out.
+    /// Decodes the items of a chunk, stopping at the first malformed one.
     static func all(in piece: [UInt8]) -> [CutItem] {
         var reader = ByteReader(piece)
         var items: [CutItem] = []
@@ -165,7 +166,7 @@ enum CutItem {
     }
 }
 
-/// Packs items into pieces of about 32 KiB.
+/// Packs items into chunks of about 32 KiB.
 struct CutPieces {
     private let most: Int
     private var count = 0
@@ -174,7 +175,7 @@ struct CutPieces {
 
     init(most: Int) { self.most = most }
 
-    /// Whether there is more than may be told.
+    /// Whether the size limit is exceeded.
     var isFull: Bool { count > most }
 
     mutating func add(_ item: CutItem) {
@@ -187,7 +188,7 @@ struct CutPieces {
         last = []
     }
 
-    /// What waits in an inbox.
+    /// Adds the messages waiting in an inbox.
     mutating func add(_ inbox: Inbox, _ logged: [LoggedMessage], _ name: String) {
         for message in inbox.messages where !isFull {
             add(.message(Spoken(message.note, message.stamp), to: name, isInInbox: true))
@@ -197,7 +198,7 @@ struct CutPieces {
         }
     }
 
-    /// All of them; nil if they are too long.
+    /// Returns all chunks, or nil if they exceed the size limit.
     func take() -> [[UInt8]]? {
         guard !isFull else { return nil }
         return last.isEmpty ? pieces : pieces + [last]

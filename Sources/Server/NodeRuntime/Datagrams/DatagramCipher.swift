@@ -18,7 +18,7 @@ struct DatagramCipher: ~Copyable {
 
     /// The first one encrypts; any of them decrypts, so that they can be rotated.
     var keys: [[UInt8]] = [] { didSet { if keys != oldValue { (sending, receiving) = ([:], [:]) } } }
-    /// Whether a peer is answered under the key that it uses itself, rather than the first.
+    /// Whether datagrams to a peer use the key that the peer itself uses, rather than the first key.
     var followsPeers = false
 
     private let cluster: UInt64
@@ -96,15 +96,15 @@ struct DatagramCipher: ~Copyable {
     }
 }
 
-/// How a node protects its datagrams at present.
+/// The node's current policy for protecting datagrams.
 struct DatagramPolicy: Equatable {
     /// See ``DatagramCipher/keys``.
     var keys: [[UInt8]] = []
-    /// Whether nothing is sent in clear, except to ``clearPeers``.
+    /// Whether all datagrams are encrypted, except those to ``plaintextPeers``.
     var encrypts = false
-    /// The peers that can't decrypt, being below format level 3.
+    /// The peers that can't decrypt because they are below format level 3.
     var clearPeers: Set<NodeID> = []
-    /// Whether datagrams in clear are accepted.
+    /// Whether unencrypted datagrams are accepted.
     var acceptsClear = true
     /// Whether some peers may have a cluster key and others none.
     var isChangeover = false

@@ -1,5 +1,5 @@
-// What nodes tell each other in datagrams, beside the peer requests that carry consensus: who is there, what
-// time it is, what goes over links, and events. Nothing that has to be agreed on depends on them.
+// UDP traffic between nodes: gossip membership, clock probes, links and events. Consensus uses peer requests
+// instead and never depends on datagrams.
 import Clocks
 import FaultInjection
 import Gossip
@@ -7,41 +7,41 @@ import Links
 import Platform
 import Primitives
 
-/// The node's datagram socket, and those that speak through it.
+/// The node's UDP socket and the protocols that use it.
 ///
-/// An object of the node loop's, and of nobody else: as a part of that value its many fields would make the
-/// loop take minutes to compile.
+/// Only the node loop uses it. It is a class because storing its many fields inline would make the loop take
+/// minutes to compile.
 final class Datagrams {
-    /// What went through the socket.
     struct Counters {
-        /// Datagrams that the kernel took, and those that it did not, or whose receiver's address or
-        /// key is not known.
+        /// Datagrams that the kernel accepted, and those not sent because it did not or because the
+        /// receiver's address or key is unknown.
         var sent: UInt64 = 0, unsent: UInt64 = 0
-        /// Datagrams that were taken.
+        /// Datagrams that were accepted.
         var received: UInt64 = 0
-        /// Datagrams that were dropped, by the reason.
+        /// Datagrams that were dropped, by reason.
         var refused: [DatagramRefusal: UInt64] = [:]
     }
 
-    /// A sealed datagram on its way to a peer.
+    /// A sealed datagram queued for a peer.
     private struct Outgoing {
         var peer: NodeID
         var bytes: [UInt8]
     }
 
-    /// So many datagrams are taken in a turn: the rest waits in the kernel, so that nobody else has to.
+    /// The maximum number of datagrams read per turn. The rest wait in the kernel, so that other work is not
+    /// starved.
     private static let mostPerTurn = 256
 
-    /// Who is there.
+    /// The gossip view of which nodes are alive.
     private(set) var membership: Membership
-    /// What time it is at the others.
+    /// The estimates of the peers' clock offsets.
     private(set) var probes: ClockProbes
-    /// Messages that are sent until they arrive.
+    /// Point-to-point messaging with retransmission.
     let links: LinkLayer
-    /// News for everybody.
+    /// Events gossiped to all nodes.
     let events: EventLayer
     private(set) var counters = Counters()
-    /// Changes of ``membership`` that nobody has been told yet.
+    /// Changes of ``membership`` that have not been reported yet.
     private(set) var news: [MemberTransition] = []
 
     private let socket: UDPSocket
@@ -56,7 +56,7 @@ final class Datagrams {
     private var outgoing: [Outgoing] = []
     private var held = DelayLine<Outgoing>()
 
-    /// `process` is greater for each process of the node that follows another one.
+    /// `process` increases with each restart of the node.
     init(
         socket: consuming UDPSocket, seal: DatagramSeal, roster: Roster, process: UInt64, at now: Instant
     ) {
@@ -71,16 +71,16 @@ final class Datagrams {
         probes = ClockProbes(peers: peers, seed: Entropy.seed(), at: now)
     }
 
-    /// When ``wake(at:)`` is to be called.
+    /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
-        // Alone there is nobody to ask, but events have to be forgotten.
+        // A single node has no peers to probe, but its events must still expire.
         isAlone
             ? (events.events.isEmpty ? .never : events.deadline)
             : min(
                 membership.deadline, probes.deadline, links.deadline, events.deadline, held.deadline)
     }
 
-    /// Speaks with these members from now on.
+    /// Updates the set of peers.
     func follow(_ roster: Roster, at now: Instant) {
         let peers = roster.peers.map(\.id)
         for peer in seal.known where !peers.contains(peer) {
@@ -96,21 +96,22 @@ final class Datagrams {
         events.follow(peers, nameOf: roster.name(of:))
     }
 
-    /// `keys` authenticate the datagrams that `policy` leaves in clear.
+    /// `keys` authenticate the datagrams that `policy` leaves unencrypted.
     func use(_ keys: [SharedKey], _ policy: DatagramPolicy) {
         (seal.keys, cipher.keys, self.policy) = (keys, policy.keys, policy)
         cipher.followsPeers = policy.isChangeover
     }
 
-    /// A peer takes datagrams there.
+    /// Sets the address at which a peer receives datagrams.
     func note(_ address: SocketAddress, of peer: NodeID) { addresses[peer] = address }
 
-    /// Takes what has come, but for what comes over ways that are cut on purpose.
+    /// Handles the received datagrams, except those that an injected partition drops.
     func receive(at now: Instant, _ faults: FaultControl?) {
         for _ in 0..<Self.mostPerTurn {
             guard let count = socket.receive(into: &buffer) else { break }
             do throws(DatagramRefusal) {
-                // One byte more than any datagram has: who fills it is refused.
+                // The buffer is one byte longer than any valid datagram, so a datagram that fills it is
+                // rejected.
                 let datagram = try open(buffer[..<min(count, buffer.count)])
                 if faults?.table.cuts(datagram.sender, membership.own, at: now) == true {
                     faults?.table.noteCut(datagram.sender, membership.own, at: now)
@@ -143,7 +144,8 @@ final class Datagrams {
         case .membership: membership.receive(content, from: datagram.sender, at: now, into: &effects)
         case .clocks:
             let clock = Clock.wallMicroseconds()
-            // Read as late as that: what the turn has taken so far would pass for a part of the way.
+            // Read the clock as late as possible, or the time spent in this turn would count as network
+            // delay.
             let now = Clock.now()
             if let answer = probes.receive(content, from: datagram.sender, at: now, clock: clock) {
                 send(answer, for: .clocks, to: datagram.sender)
@@ -151,7 +153,7 @@ final class Datagrams {
         }
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     func wake(at now: Instant) {
         if membership.deadline <= now { membership.wake(at: now, into: &effects) }
         if probes.deadline <= now, let question = probes.wake(at: Clock.now()) {
@@ -162,13 +164,13 @@ final class Datagrams {
         carryOut()
     }
 
-    /// Tells the others that this node goes away.
+    /// Announces to the peers that this node is leaving.
     func leave(at now: Instant) {
         membership.leave(at: now, into: &effects)
         carryOut()
     }
 
-    /// The changes of ``membership`` since this was called last.
+    /// Removes and returns the pending changes of ``membership``.
     func takeNews() -> [MemberTransition] {
         defer { news.removeAll() }
         return news
@@ -186,7 +188,7 @@ final class Datagrams {
         effects.removeAll(keepingCapacity: true)
     }
 
-    /// News are pushed to those that are taken to be there; the others get what they missed later.
+    /// Events are pushed only to peers that are considered alive. The others catch up later.
     private func noteLiving(_ transition: MemberTransition) {
         guard transition.member != membership.own, transition.from != transition.to else { return }
         events.send(to: membership.living)
@@ -200,7 +202,7 @@ final class Datagrams {
         outgoing.append(Outgoing(peer: peer, bytes: bytes))
     }
 
-    /// Sends what is to be sent; some of it later, twice or never, if there are faults that say so.
+    /// Sends the queued datagrams. Injected faults may delay, duplicate or drop them.
     func flush(at now: Instant, _ faults: FaultControl?) {
         links.flush(at: now)
         for (peer, content) in links.takePayloads() { send(content, for: .links, to: peer) }

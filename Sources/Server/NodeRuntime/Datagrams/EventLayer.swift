@@ -1,4 +1,4 @@
-// Events: what spreads from node to node.
+// Events that are gossiped from node to node.
 import API
 import Clocks
 import Gossip
@@ -10,19 +10,19 @@ import Watches
 
 /// This node's events.
 ///
-/// An object of ``Datagrams``', and of nobody else.
+/// Only ``DatagramTransport`` owns it.
 final class EventLayer: FollowedLog {
     private(set) var events: Events
-    /// What came from others since it was asked for last: the times of their publication.
+    /// The origins and publication timestamps of the events received since the last ``takeArrived()``.
     private(set) var arrived: [(origin: NodeID, stamp: Stamp)] = []
     static let topic = StreamTopic.events
-    /// Whether an event has come since that was asked last.
+    /// Whether an event has arrived since the flag was last taken.
     private var hasNews = false
     private var nameOf: (NodeID) -> String
     private var effects: [Events.Effect] = []
     private var payloads: [(peer: NodeID, content: [UInt8])] = []
 
-    /// `process` is greater for each process of the node that follows another one.
+    /// `process` increases with each restart of the node.
     init(
         own: NodeID, peers: [NodeID], process: UInt64, at now: Instant, nameOf: @escaping (NodeID) -> String
     ) {
@@ -30,14 +30,14 @@ final class EventLayer: FollowedLog {
         events = Events(own: own, process: process, peers: peers, seed: Entropy.seed(), at: now)
     }
 
-    /// Spreads events among these from now on.
+    /// Updates the set of peers.
     func follow(_ peers: [NodeID], nameOf: @escaping (NodeID) -> String) {
         self.nameOf = nameOf
         for peer in events.known where !peers.contains(peer) { _ = events.remove(peer) }
         for peer in peers { _ = events.add(peer) }
     }
 
-    /// When ``wake(at:)`` is to be called.
+    /// When ``wake(at:)`` must be called next.
     var deadline: Instant { events.deadline }
 
     func receive(_ content: ArraySlice<UInt8>, from peer: NodeID, at now: Instant) {
@@ -45,7 +45,7 @@ final class EventLayer: FollowedLog {
         carryOut(at: now)
     }
 
-    /// Pushes to these nodes from now on.
+    /// Sets the peers to which events are pushed.
     func send(to peers: [NodeID]) { events.send(to: peers) }
 
     func wake(at now: Instant) {
@@ -53,7 +53,6 @@ final class EventLayer: FollowedLog {
         carryOut(at: now)
     }
 
-    /// Publishes an event.
     func publish(
         topic: String, _ body: [UInt8], ttl: Instant.Span, at now: Instant
     ) throws(EventRefusal) -> EventID {
@@ -77,7 +76,7 @@ final class EventLayer: FollowedLog {
         return hasNews
     }
 
-    /// Where a stream begins that wants what came after this event, and whether that is known here.
+    /// Returns the position at which a stream resumes after `id`, and whether this node knows that event.
     func place(after id: EventID?) -> (place: UInt64, isKnown: Bool) {
         guard let id else { return (0, true) }
         guard let event = events.event(id) else { return (0, false) }
@@ -106,7 +105,7 @@ final class EventLayer: FollowedLog {
         return piece
     }
 
-    /// An event as answers show it; nil if it was not published by a node of this version.
+    /// Returns an event's API representation; nil if a node of another version published it.
     func view(of event: Event) -> EventView? {
         guard let (event, stamp) = EventStamp.open(event) else { return nil }
         return EventView(event: event, stamp: stamp, origin: nameOf(event.id.origin))

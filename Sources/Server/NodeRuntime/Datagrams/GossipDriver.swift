@@ -30,7 +30,7 @@ final class GossipDriver: LoopComponent {
         scheduler.addDeadline { [self] in datagrams.deadline }
         scheduler.on(.wake) { [self] in if datagrams.deadline <= now { datagrams.wake(at: now) } }
         scheduler.on(.observe) { [self] in
-            // Questions about the time, and answers, don't wait for the turn.
+            // Clock probes and their replies must not wait for the end of the turn.
             flush()
             publishChanges()
         }
@@ -47,8 +47,7 @@ final class GossipDriver: LoopComponent {
 
     private func flush() { datagrams.flush(at: now, faultControl) }
 
-    /// Tells whoever listens what has changed in the node's opinion of the others, of its links and of its
-    /// clock.
+    /// Reports changes in gossip membership, links and clock trust.
     private func publishChanges() {
         for warning in clocks.wallClock.takeWarnings() { report(.warning(warning)) }
         for step in clocks.wallClock.takeSteps(of: configuration.name) { transitions.record(step) }
@@ -76,7 +75,7 @@ final class GossipDriver: LoopComponent {
 }
 
 extension Datagrams {
-    /// What this node thinks of the others.
+    /// Returns this node's gossip view of its peers.
     func status(_ roster: Roster, at now: Instant) -> GossipStatus {
         var refused: [(reason: String, count: UInt64)] = []
         for (reason, count) in counters.refused { refused.append((reason.rawValue, count)) }
@@ -90,7 +89,7 @@ extension Datagrams {
             at: now, options: membership.options)
     }
 
-    /// Adds what is known of the others' clocks.
+    /// Adds the estimated offsets of the peers' clocks.
     func addOffsets(to status: inout ClockStatus, _ roster: Roster) {
         let (now, clock) = (Clock.now(), Clock.wallMicroseconds())
         status.rows = [roster.row(of: roster.own, probes.row(at: now, clock: clock), age: .zero)]
@@ -109,18 +108,19 @@ extension Roster {
     fileprivate func words(for cause: TransitionCause) -> String {
         switch cause {
         case .probeFailed(_, let helpers, let nacks):
-            let helperNames = helpers.isEmpty ? "nobody else" : names(helpers)
+            let helperNames = helpers.isEmpty ? "no other node" : names(helpers)
             return
                 "it did not answer; asked to try, too: \(helperNames), of whom \(nacks) had no answer either"
-        case .rumour(let from, let source): return "\(name(of: from)) says so, after \(name(of: source))"
-        case .refuted(let from): return "it objects, as \(name(of: from)) tells"
-        case .ownWord: return "it says so"
+        case .rumour(let from, let source):
+            return "reported by \(name(of: from)), originally by \(name(of: source))"
+        case .refuted(let from): return "it refuted the suspicion, as reported by \(name(of: from))"
+        case .ownWord: return "reported by the node itself"
         case .suspicionExpired(let by):
-            return "it did not object in time; unreachable for \(names(by))"
-        case .restarted(let from): return "a new process of it, as \(name(of: from)) tells"
+            return "it did not refute the suspicion in time; unreachable from \(names(by))"
+        case .restarted(let from): return "it restarted, as reported by \(name(of: from))"
         case .objected(let state, let source):
-            return "\(name(of: source)) took it for \(state), to which it objects"
-        case .told: return "it was told to stop"
+            return "it refutes the claim by \(name(of: source)) that it is \(state)"
+        case .told: return "it is shutting down"
         }
     }
 

@@ -1,66 +1,68 @@
-// The ladder of links between this node and its peers, and the broadcasts that stand on it.
+// The links between this node and its peers, and the broadcasts built on them.
 import API
 import Links
 import Platform
 import Primitives
 
-/// This node's links to all peers, and what is said over them to one node or to all.
+/// This node's links to all peers, for point-to-point messages and broadcasts.
 ///
-/// An object of ``Datagrams``', and of nobody else.
+/// Only ``DatagramTransport`` owns it.
 final class LinkLayer {
-    /// Whose message it is: what links call its kind.
+    /// The `kind` of a link message, which selects its consumer.
     private enum User: UInt8 {
         case broadcast = 1
-        /// A part of a ``Parcel``.
+        /// A fragment of a point-to-point message.
         case parcel = 2
-        /// What was taken out of an inbox.
+        /// A receipt for messages that were consumed from an inbox.
         case receipt = 3
-        /// A part of a ``Parcel`` about a global snapshot.
+        /// A fragment of a global snapshot message.
         case cut = 4
     }
 
-    /// What became of a message of a link's.
+    /// The final outcome of a link message.
     enum Outcome {
         case acknowledged, expired, lost
     }
 
-    /// Something for a user of a link.
+    /// An event for the users of the links.
     enum News {
-        /// A parcel of a peer's, which may have come before unless its rung drops what does.
+        /// A reassembled message from a peer. It may be a duplicate, unless its delivery guarantee excludes
+        /// that.
         case parcel([UInt8], from: NodeID, mayRepeat: Bool)
-        /// Names of messages of this node's that a peer's inbox no longer has, because they were taken.
+        /// The IDs of this node's messages that were consumed from a peer's inbox.
         case receipt(ArraySlice<UInt8>, from: NodeID)
-        /// What a peer tells of a global snapshot.
+        /// A peer's global snapshot message.
         case cut([UInt8], from: NodeID)
-        /// A process of a peer's has answered: the first one, or another one than before.
+        /// The first or a new process of a peer has responded.
         case process(UInt64, of: NodeID)
-        /// A part of a parcel was sent again, so many times by now.
+        /// A fragment was retransmitted; `attempts` is the total so far.
         case repeated(UInt64, attempts: Int, to: NodeID)
-        /// A part of a parcel came to its end; the number is the one that ``send(_:to:on:expires:at:)`` gave.
+        /// A fragment reached its final outcome. The number is the one that ``send(_:to:on:expires:at:)``
+        /// returned.
         case ended(UInt64, Outcome, to: NodeID)
     }
 
-    /// So long a link tries to deliver what is said to all, if it has room for so much.
+    /// How long a link tries to deliver a broadcast or receipt, if its queue has space.
     private static let patience = Instant.Span.seconds(3_600)
 
     /// The links, by peer.
     private(set) var links: [NodeID: Link] = [:]
-    /// This node's part in global snapshots.
+    /// This node's state for global snapshots.
     var cuts: Cuts
-    /// Snapshots for which the node has to record its state, before it does anything else.
+    /// Snapshots for which the node must record its state before it does anything else.
     var unrecorded: [CutID] = []
-    /// Whether all was told of one that this node began, and nobody was told of that yet.
+    /// Whether a snapshot that this node started has completed and has not been reported yet.
     var hasCompleteCut = false
-    /// What is said to all nodes.
+    /// The state of the broadcast protocols.
     private(set) var broadcast: Broadcast
-    /// What was said to all nodes, and is to be handed over here.
+    /// Broadcast messages waiting for local delivery.
     private(set) var heard: [BroadcastMessage] = []
-    /// What users of the links are to be told.
+    /// Pending events for the users of the links.
     private(set) var news: [News] = []
     /// Payloads for datagrams.
     private(set) var payloads: [(peer: NodeID, content: [UInt8])] = []
 
-    /// Peers' processes that have answered and that nobody was told of yet.
+    /// Newly connected peer processes that have not been reported yet.
     private(set) var connected: [(peer: NodeID, cause: LinkCause, incarnation: UInt64)] = []
 
     private var effects: [Link.Effect] = []
@@ -69,10 +71,10 @@ final class LinkLayer {
     private var peers: [NodeID]
     private var parcels: [NodeID: Parcels] = [:]
     private var lastParcel: UInt64 = 0
-    /// What is to be told of snapshots, in its order, and until when.
+    /// Snapshot messages waiting to be sent, in order, with their expiry.
     private var untold: [NodeID: [(bytes: [UInt8], expires: Instant)]] = [:]
 
-    /// `process` is greater for each process of the node that follows another one.
+    /// `process` increases with each restart of the node.
     init(own: NodeID, peers: [NodeID], process: UInt64) {
         broadcast = Broadcast(own: own, process: process, peers: peers)
         cuts = Cuts(own: own, process: process, peers: peers)
@@ -80,7 +82,7 @@ final class LinkLayer {
         for peer in peers { links[peer] = Link(incarnation: process, seed: Entropy.seed()) }
     }
 
-    /// Has links to these from now on. What was under way to others is not delivered any more.
+    /// Updates the set of peers. Messages in flight to removed peers are dropped.
     func follow(_ peers: [NodeID]) {
         for peer in self.peers where !peers.contains(peer) {
             links[peer] = nil
@@ -94,9 +96,9 @@ final class LinkLayer {
         (broadcast.peers, cuts.peers) = (peers, peers)
     }
 
-    /// When ``wake(at:)`` is to be called.
+    /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
-        // In their places: to iterate would copy each link.
+        // Passed `inout`, because iterating would copy each link.
         func deadline(of link: inout Link) -> Instant { link.deadline }
         var earliest = min(broadcast.deadline, cuts.deadline)
         var place = links.startIndex
@@ -107,14 +109,14 @@ final class LinkLayer {
         return earliest
     }
 
-    /// Takes the content of a datagram.
+    /// Handles the content of a datagram.
     func receive(_ content: ArraySlice<UInt8>, from peer: NodeID, at now: Instant) {
         links[peer]?.receive(content, at: now, into: &effects)
         touched.insert(peer)
         carryOut(from: peer, at: now)
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     func wake(at now: Instant) {
         for peer in peers where (links[peer]?.deadline ?? .never) <= now {
             links[peer]?.wake(at: now, into: &effects)
@@ -128,7 +130,7 @@ final class LinkLayer {
         }
     }
 
-    /// Says something to all nodes, this one among them.
+    /// Broadcasts a message to all nodes, including this one.
     func say(
         _ bytes: [UInt8], _ kind: BroadcastKind, at now: Instant
     ) throws(BroadcastRefusal) -> BroadcastID {
@@ -137,16 +139,16 @@ final class LinkLayer {
         return id
     }
 
-    /// Sends a parcel to a peer, and answers the numbers under which the ends of its parts are told.
+    /// Sends a message to a peer, and returns the numbers under which its fragments' outcomes are reported.
     ///
-    /// - Throws: A refusal: nothing was sent then.
+    /// - Throws: If the link rejects the message. Nothing was sent then.
     func send(
         _ bytes: [UInt8], to peer: NodeID, on rung: LinkRung, expires: Instant, at now: Instant
     ) throws(LinkRefusal) -> [UInt64] {
         try send(bytes, for: .parcel, to: peer, on: rung, expires: expires, at: now)
     }
 
-    /// Whether parcels of these lengths can be sent to a peer one after the other.
+    /// Whether the link to a peer has capacity for all messages of these lengths.
     func hasRoom(for lengths: [Int], to peer: NodeID) -> Bool {
         guard let load = links[peer]?.load, let options = links[peer]?.options else { return false }
         let parts = lengths.reduce(0) { $0 + Parcel.partCount($1) }
@@ -154,7 +156,7 @@ final class LinkLayer {
             && load.bytes + lengths.reduce(parts * 16, +) <= options.mostBytes
     }
 
-    /// Tells a peer of a global snapshot, in this order, as soon as the link has room.
+    /// Queues a global snapshot message for a peer. Messages are sent in order as the link has capacity.
     func tell(_ bytes: [UInt8], to peer: NodeID, until expires: Instant) {
         untold[peer, default: []].append((bytes, expires))
     }
@@ -166,7 +168,7 @@ final class LinkLayer {
                 do throws(LinkRefusal) {
                     _ = try send(bytes, for: .cut, to: peer, on: .fifo, expires: expires, at: now)
                 } catch {
-                    // What is over is told to nobody.
+                    // A message that can never be sent is dropped.
                     if error == .full { break }
                 }
                 count += 1
@@ -183,7 +185,7 @@ final class LinkLayer {
         lastParcel += 1
         let parts = Parcel.parts(of: bytes, number: lastParcel)
         guard !parts.isEmpty else { throw .tooLong }
-        // All or none of them.
+        // Send all fragments or none.
         let room = bytes.count + parts.count * 16
         guard load.messages + parts.count <= options.mostMessages, load.bytes + room <= options.mostBytes
         else { throw .full }
@@ -197,12 +199,12 @@ final class LinkLayer {
         return numbers
     }
 
-    /// Sends a stubborn message no more.
+    /// Stops retransmitting a stubborn message.
     func stop(_ number: UInt64, to peer: NodeID) { _ = links[peer]?.stop(number) }
 
-    /// Tells a peer which of its messages were taken out of an inbox here.
+    /// Tells a peer which of its messages were consumed from a local inbox.
     func acknowledge(_ names: [UInt8], to peer: NodeID, at now: Instant) {
-        // Refused if the peer is gone for long: then it does not hear of it.
+        // Fails if the peer has been down for long. The receipt is then lost.
         _ = try? links[peer]?.send(
             names, kind: User.receipt.rawValue, on: .perfect, expires: now + Self.patience, at: now)
         touched.insert(peer)
@@ -214,7 +216,7 @@ final class LinkLayer {
         return news
     }
 
-    /// Makes the datagrams of this turn.
+    /// Builds this turn's datagrams.
     func flush(at now: Instant) {
         if !untold.isEmpty { tellOfCuts(at: now) }
         guard !touched.isEmpty else { return }
@@ -225,7 +227,7 @@ final class LinkLayer {
         touched.removeAll(keepingCapacity: true)
     }
 
-    /// Adds what the links did to the state of the node.
+    /// Adds the link statistics to the node's status.
     func show(in status: inout NodeStatus, _ roster: Roster) {
         for place in status.links.indices {
             guard let peer = roster.member(named: status.links[place].name), let link = links[peer.id] else {
@@ -275,7 +277,7 @@ final class LinkLayer {
             case .connected(let cause, let incarnation):
                 connected.append((peer, cause, incarnation))
                 news.append(.process(incarnation, of: peer))
-                // Parts of another process's parcels don't fit.
+                // Discard incomplete messages from the peer's previous process.
                 parcels[peer] = nil
             case .deliver: break
             }
@@ -288,7 +290,7 @@ final class LinkLayer {
         for effect in spreading {
             switch effect {
             case .send(let peer, let bytes):
-                // Refused if the peer is gone for long: the link counts it.
+                // Fails if the peer has been down for long. The link counts that.
                 _ = try? links[peer]?.send(
                     bytes, kind: User.broadcast.rawValue, on: .perfect, expires: now + Self.patience, at: now)
                 touched.insert(peer)

@@ -1,4 +1,4 @@
-// What goes over links from inbox to inbox, by byte.
+// The wire format of messages between inboxes.
 import API
 import Clocks
 import Links
@@ -6,11 +6,11 @@ import Primitives
 import Replication
 import Store
 
-/// A message with the times of its sending. Its form: the id, the clocks, the sender, the recipient (empty if
-/// it is for all nodes), the channel, the trace and its state (empty if there is none), each of these as a
-/// sized text; the snapshots that it comes after; then the body.
+/// A message with its send timestamps. Encoding: the ID; the clocks; as length-prefixed strings the sender,
+/// the recipient (empty for a broadcast), the channel, the trace and the trace state (empty if none); the
+/// snapshots that precede it; the body.
 struct Spoken {
-    /// Bytes of a message that has to go in one piece, besides the snapshots that it comes after.
+    /// The maximum size of a message that must fit in one fragment, excluding its snapshot IDs.
     static let longestSingle = Parcel.longestSingle - CutID.most * CutID.longest
 
     var note: Note
@@ -39,7 +39,8 @@ struct Spoken {
         return writer.take()
     }
 
-    /// The same, without the vector clock if that makes it longer than `most`: it can best be done without.
+    /// Encodes the message, omitting the vector clock (the least essential part) if it would exceed
+    /// `maxBytes`.
     func encoded(within most: Int) -> [UInt8] {
         let bytes = encoded()
         guard bytes.count > most, stamp.vector != nil else { return bytes }
@@ -65,8 +66,8 @@ struct Spoken {
     }
 }
 
-/// What a node adds to a logged message for the homes of its recipients: the times of its sending, and what
-/// snapshots have to know. In this order, in binary form; nothing if nobody added anything.
+/// The metadata that a node adds to a logged message for its recipients' home nodes: the send timestamps,
+/// then the global snapshot marker, in binary form. It may be empty.
 struct LoggedContext {
     var stamp = Stamp()
     var letter = CutLetter(node: .zero, process: 0, cuts: [])
@@ -81,7 +82,7 @@ struct LoggedContext {
         (self.stamp, self.letter) = (stamp, letter)
     }
 
-    /// Without the vector clock if that makes it too long.
+    /// Omits the vector clock if the result would be too long.
     func encoded() -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
         stamp.encode(into: &writer)
@@ -94,7 +95,7 @@ struct LoggedContext {
 }
 
 extension Spoken {
-    /// A logged message as others are told it.
+    /// Converts a logged message for sending to other nodes.
     init(_ message: LoggedMessage, to inbox: String) {
         let context = LoggedContext(message.context)
         let note = Note(
@@ -105,7 +106,7 @@ extension Spoken {
 }
 
 extension NodeStatus.InboxItem {
-    /// A message that came, or was sent, at that time.
+    /// Creates an item for a message that was received or sent at `time`.
     init(_ words: Spoken, at time: WallTime, order: UInt64? = nil) {
         self.init(
             id: words.note.id.description, from: words.note.sender, channel: words.note.channel,
@@ -114,7 +115,8 @@ extension NodeStatus.InboxItem {
 }
 
 extension Stamp {
-    /// Writes the hybrid time, Lamport's, and the vector's counts by name; 0 and no counts stand for no time.
+    /// Writes the hybrid time, the Lamport time, and the vector clock's counts by name. Zero or no counts
+    /// mean that a clock is absent.
     func encode(into writer: inout ByteWriter) {
         (hybrid ?? HybridTime(WallTime(milliseconds: 0))).encode(into: &writer)
         writer.varint(lamport ?? 0)
@@ -129,7 +131,7 @@ extension Stamp {
     /// Reads what ``encode(into:)`` wrote.
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let hybrid = try HybridTime(from: &reader)
-        // It is shown to people, and other years than 1970 to 9999 can't be.
+        // The time is displayed, and only the years 1970 to 9999 can be formatted.
         guard 0..<253_402_300_800_000 ~= hybrid.wall.milliseconds else { throw .malformed }
         let lamport = try reader.varint()
         self.init(
@@ -143,7 +145,8 @@ extension Stamp {
 }
 
 extension Roster {
-    /// The clocks as other nodes are told them: of the vector what nodes have counted, not what clients have.
+    /// Returns the timestamps to send to peers. The vector clock keeps only the entries of nodes, not those
+    /// of clients.
     func told(_ stamp: Stamp) -> Stamp {
         var told = stamp
         told.vector = stamp.vector.flatMap { vector in

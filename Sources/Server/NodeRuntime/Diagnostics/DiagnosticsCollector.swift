@@ -53,18 +53,18 @@ final class DiagnosticsCollector: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.observe) { [self] in
-            // After a pause those who speak in datagrams know of it now.
+            // Runs after the datagram timers, so that they have already noticed a process pause.
             if doctor.nextLook <= now { sample() }
         }
     }
 
-    /// This node, as it tells what is wrong.
+    /// This node's identity in its findings.
     var reportingNode: Witness {
         Witness(node: configuration.name, url: roster.ownMember.clientURL, time: wall)
     }
 
-    /// What this node finds out about itself and about what all hold alike. Asked again at once, it says the
-    /// same: that costs nothing.
+    /// Returns the findings about this node and the replicated state. The result is cached briefly, so
+    /// repeated requests are cheap.
     func diagnose() -> Diagnosis {
         if let diagnosis = doctor.diagnosis, now < diagnosis.until { return diagnosis.found }
 
@@ -80,7 +80,7 @@ final class DiagnosticsCollector: LoopComponent {
         return found
     }
 
-    /// Clients, leaders and copies.
+    /// Checks of clients, leadership and replicas.
     private func clusterStats() -> [any Judged] {
         let times = trail.newest(TransitionTrail.most, of: .raft).filter {
             wall.milliseconds - $0.time.milliseconds < LeaderFigures.memory.milliseconds
@@ -102,7 +102,7 @@ final class DiagnosticsCollector: LoopComponent {
         return stats + lagStats()
     }
 
-    /// On the leader, whose copies are behind. One that has just begun to lead does not know it yet.
+    /// On the leader, the lagging replicas. A newly elected leader does not know them yet.
     private func lagStats() -> [any Judged] {
         let raft = core.node.replica.raft
         guard raft.role == .leader, let leaderSince = core.leaderSince,
@@ -116,7 +116,7 @@ final class DiagnosticsCollector: LoopComponent {
         }
     }
 
-    /// The ways to the others, and their names.
+    /// Checks of the links to the peers and of their DNS lookups.
     private func linkStats() -> [any Judged] {
         let view = datagrams.membership.view(at: now)
         var stats: [any Judged] = doctor.names.filter { roster.member($0.key) != nil }.map(\.value)
@@ -134,7 +134,7 @@ final class DiagnosticsCollector: LoopComponent {
         return stats
     }
 
-    /// Who is there, by what became of the questions.
+    /// Returns the members' status, based on their responses to the health query.
     func memberStats(
         _ answers: [NodeID: (answer: MemberFigures.Answer, report: Report?)], hasVote: Bool
     ) -> MemberFigures {
@@ -167,7 +167,7 @@ final class DiagnosticsCollector: LoopComponent {
         return stats
     }
 
-    /// Looks at what only shows over time.
+    /// Samples the conditions that only become visible over time.
     private func sample() {
         doctor.note(datagrams.membership.view(at: now))
         doctor.look(
@@ -178,7 +178,7 @@ final class DiagnosticsCollector: LoopComponent {
 }
 
 extension MemberView {
-    /// Which way does not work although others reach the member. A few datagrams may be lost by chance.
+    /// The direction that fails although other nodes reach the member. A few lost datagrams are tolerated.
     fileprivate var cut: LineFigures.Cut? {
         guard missed >= 3 else { return nil }
         return switch diagnosis {

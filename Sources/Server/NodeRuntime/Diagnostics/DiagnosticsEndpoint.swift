@@ -15,7 +15,7 @@ import Watches
 
 /// Serves `/doctor`: queries all peers for their findings, and adds this node's own.
 final class DiagnosticsEndpoint: LoopComponent {
-    /// Where a node is asked for its findings by another one.
+    /// The route at which a peer requests this node's findings.
     static let peerPath = "/peer/findings"
     /// Numbers from here on, and below those of ``VoteEligibilityCheck``, are those of such questions.
     private static let firstQueryNumber: UInt64 = 1 << 61
@@ -60,7 +60,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         scheduler.onRequestClosed { [self] handle in query?.askers.removeAll { $0.handle == handle } }
     }
 
-    /// A client wants to know what is wrong. Whoever asks while the others are being asked gets the same.
+    /// Handles a doctor request. Requests that arrive during a peer query share its result.
     func serve(_ traits: RequestTraits, on handle: RequestHandle) {
         if query == nil { query = queryPeers() }
         query?.askers.append((handle, traits))
@@ -71,7 +71,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         var consultation = Consultation(deadline: now + Consultation.patience)
         for peer in roster.peers {
             consultation.answers[peer.id] = (.none, nil)
-            // No question gets through a way that is cut on purpose, nor its answer.
+            // An injected partition in either direction blocks the request or its response.
             if let table = faultControl?.table,
                 table.cuts(roster.own, peer.id, at: now) || table.cuts(peer.id, roster.own, at: now)
             {
@@ -88,7 +88,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         return consultation
     }
 
-    /// Another node asks what is wrong with this one.
+    /// Responds to a peer's request for this node's findings.
     func respondToPeer(_ request: Request, on handle: RequestHandle) {
         let peer = validator.sender(in: request)
         if let peer, validator.rejectsHistory(of: request, from: peer, on: handle) { return }
@@ -97,7 +97,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         }
         guard let peer, roster.member(peer) != nil else {
             return responder.rejectPeer(
-                handle, .misdirectedHost, "another node is meant; this is \(roster.own)")
+                handle, .misdirectedHost, "the request is for another node; this is \(roster.own)")
         }
         var json = JSONWriter()
         json.beginObject()
@@ -107,7 +107,7 @@ final class DiagnosticsEndpoint: LoopComponent {
         transport.respond(to: handle, response)
     }
 
-    /// Whether the transport's report is about such a question.
+    /// Handles a transport report if it belongs to a health request, and returns whether it did.
     func handleReport(_ event: PeerReport) -> Bool {
         let range = Self.firstQueryNumber..<Self.firstQueryNumber << 1
         switch event {
@@ -126,19 +126,19 @@ final class DiagnosticsEndpoint: LoopComponent {
 
     private static func classify(_ status: Int, _ body: [UInt8], isReport: Bool) -> MemberFigures.Answer {
         if isReport { return .told }
-        // This is what earlier releases say to what they don't know.
+        // Earlier releases respond like this to an unknown peer route.
         if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") { return .tooOld }
         return status == 421 || status == 404 || status == 200 ? .stranger : .refused(status: status)
     }
 
     private func recordReply(_ answer: (MemberFigures.Answer, Report?), to number: UInt64) {
-        // What comes too late counts no more.
+        // A late response is ignored.
         guard let peer = query?.open.removeValue(forKey: number) else { return }
         query?.answers[peer] = answer
         if query?.open.isEmpty == true { finishQuery() }
     }
 
-    /// Tells everybody who waits what is wrong.
+    /// Ends the peer query and sends the report to all waiting clients.
     private func finishQuery() {
         guard let consultation = query else { return }
         query = nil

@@ -1,4 +1,4 @@
-// What a node keeps in mind so that it can tell what is wrong when it is asked.
+// The observations that a node keeps in order to answer `parley doctor`.
 import API
 import Diagnostics
 import Gossip
@@ -6,47 +6,47 @@ import Platform
 import Primitives
 import Store
 
-/// What was noted lately, and the question to the others that is under way.
+/// Recent observations, and the health query to the peers that is in progress.
 ///
-/// An object of the node loop's, and of nobody else, like ``Datagrams``.
+/// Only the node loop uses it. It is a class for the same reason as ``DatagramTransport``.
 final class Doctor {
-    /// A queue that has grown since, without ever getting shorter.
+    /// A queue that has not shrunk since `since`.
     private struct Growth {
         var since: Instant
         var first, last: Int
     }
 
-    /// So many queues are looked at.
+    /// The maximum number of queues that are monitored.
     static let queues = 256
     private static let pause = Instant.Span.seconds(1)
-    /// So many changes of leader are remembered.
+    /// The maximum number of leader changes that are kept.
     private static let mostChanges = 64
 
-    /// How the peers' names are found, where that is slow or in vain.
+    /// The peers whose DNS lookups are slow or failing.
     var names: [NodeID: NameFigures] = [:]
-    /// What this node has found out, which is good for a moment.
+    /// This node's diagnosis, cached briefly.
     var diagnosis: (found: Diagnosis, until: Instant)?
 
-    /// When to look again.
+    /// When the next sample is due.
     private(set) var nextLook = Instant.zero
     private(set) var leaderChanges: [Instant] = []
     private(set) var leaderlessSince: Instant?
     private(set) var pause: (length: Instant.Span, ended: Instant)?
     private(set) var watchersBehindSince: Instant?
     private var lastTerm: Term?
-    /// The last round trips to each peer.
+    /// The most recent round-trip times to each peer.
     private var trips: [NodeID: [Instant.Span]] = [:]
     private var refusedConnections: UInt64 = 0
     private var growth: [String: Growth] = [:]
     private var syncs = Recent(SyncSums())
     private var refusals = Recent([String: Int]())
 
-    /// Syncs of the log.
+    /// Totals of log syncs.
     struct SyncSums {
         var count = 0, slow = 0, took = Instant.Span.zero
     }
 
-    /// The log was synced.
+    /// Records a log sync and its duration.
     func synced(_ took: Instant.Span, at now: Instant) {
         syncs.add(at: now) { sums in
             sums.count += 1
@@ -55,35 +55,35 @@ final class Doctor {
         }
     }
 
-    /// A client got nothing for this reason.
+    /// Records that a client request was rejected.
     func refused(_ code: ProblemCode, at now: Instant) {
         guard Self.obstacles.contains(code) else { return }
         refusals.add(at: now) { $0[code.name, default: 0] += 1 }
     }
 
-    /// What clients are refused for by the state of the cluster, or because nobody knows them. All else says
-    /// what is wrong with their request.
+    /// The rejections that point to the cluster's state or to authentication. All other codes mean that the
+    /// request itself was wrong.
     private static let obstacles: Set<ProblemCode> = [
         .unauthenticated, .permissionDenied, .unprovenPeer, .certificateNeeded, .encryptionNeeded,
         .rateLimited, .queueFull, .tooManyWatchers, .tooManyWaiters, .noLeader, .noQuorum, .tooStale,
         .overloaded, .storageFull, .memoryFull, .quotaExceeded, .outcomeUnknown,
     ]
 
-    /// A node leads in a term.
+    /// Records that a leader is known for a term.
     func led(in term: Term, at now: Instant) {
         if let lastTerm, lastTerm != term { leaderChanges.append(now) }
         if leaderChanges.count > Self.mostChanges { leaderChanges.removeFirst() }
         lastTerm = term
     }
 
-    /// The node turned so much too late to what was due. The longest time within a minute counts, since
-    /// short ones follow on a busy machine.
+    /// Records an event loop delay. The longest delay within a minute is kept, because shorter ones follow it
+    /// on a busy machine.
     func wasLate(by length: Instant.Span, at now: Instant) {
         if let pause, now - pause.ended <= .seconds(60), pause.length >= length { return }
         pause = (length, now)
     }
 
-    /// Notes how long the last probe of each took.
+    /// Records the round-trip time of each member's last probe.
     func note(_ view: MembershipView) {
         for member in view.members {
             guard let trip = member.roundTrip, trips[member.id]?.last != trip else { continue }
@@ -91,15 +91,15 @@ final class Doctor {
         }
     }
 
-    /// The least of the last four round trips: on a busy machine some are late.
+    /// Returns the minimum of the last four round-trip times, since some are delayed on a busy machine.
     func roundTrip(to peer: NodeID) -> Instant.Span? {
         trips[peer].flatMap { $0.count == 4 ? $0.min() : nil }
     }
 
-    /// How a peer's name was looked up.
+    /// Records the result of a peer's DNS lookup.
     func note(_ name: NameFigures, of peer: NodeID) { names[peer] = name.isWell ? nil : name }
 
-    /// Looks at what only shows over time.
+    /// Samples the conditions that only become visible over time.
     func look(
         at now: Instant, hasLeader: Bool, watchersBehind: Int, refusedConnections: UInt64,
         queues: @autoclosure () -> [Queue]
@@ -121,7 +121,7 @@ final class Doctor {
         self.growth = growth
     }
 
-    /// By how much a queue has grown without getting shorter, and for how long.
+    /// Returns how much a queue has grown without shrinking, and over what period.
     func growth(of queue: String, at now: Instant) -> (count: Int, span: Instant.Span)? {
         growth[queue].map { ($0.last - $0.first, now - $0.since) }
     }
@@ -135,13 +135,13 @@ final class Doctor {
         }
     }
 
-    /// The refusals of the last minute, by their codes.
+    /// The rejections of the last minute, by error code.
     func lastRefusals(at now: Instant) -> [String: Int] {
         refusals.sums(at: now).reduce(into: [:]) { $0.merge($1, uniquingKeysWith: +) }
     }
 }
 
-/// What happened within the last minute, or the last half of it.
+/// Totals over a sliding window of 30 to 60 seconds, kept as two halves.
 struct Recent<Sums> {
     private static var half: Instant.Span { .seconds(30) }
 
@@ -156,7 +156,7 @@ struct Recent<Sums> {
         change(&newer)
     }
 
-    /// Both halves.
+    /// Returns the totals of both halves.
     mutating func sums(at now: Instant) -> [Sums] {
         turn(at: now)
         return [older, newer]
@@ -169,21 +169,21 @@ struct Recent<Sums> {
     }
 }
 
-/// What one node has found out.
+/// One node's findings.
 struct Diagnosis {
-    /// About itself.
+    /// Findings about the node itself.
     var own: [Finding]
-    /// About what all nodes hold alike, each with the right that one needs to see it.
+    /// Findings about the replicated state, each with the permission required to see it.
     var shared: [(need: Need, findings: [Finding])]
 }
 
-/// The question to all others how they are, and who waits for what comes of it.
+/// A health query to all peers, and the clients that wait for its result.
 struct Consultation {
-    /// For so long nobody is waited for: who asks is to be answered within two seconds.
+    /// The maximum wait for the peers, chosen so that clients get a response within two seconds.
     static let patience = Instant.Span.milliseconds(1_300)
 
     var askers: [(handle: RequestHandle, traits: RequestTraits)] = []
-    /// Who has not answered yet, by the numbers of the questions.
+    /// The peers that have not responded yet, by request number.
     var open: [UInt64: NodeID] = [:]
     var answers: [NodeID: (answer: MemberFigures.Answer, report: Report?)] = [:]
     let deadline: Instant

@@ -1,23 +1,23 @@
-// Figures of what all nodes hold alike.
+// Diagnostic checks of the replicated state.
 import API
 import Diagnostics
 import Primitives
 import Store
 
-/// Looks at the agreed state, a bounded part of it.
+/// Inspects a bounded part of the replicated state.
 struct SharedFigures {
     typealias Found = (need: Need, figures: any Judged)
 
-    /// So many things of a kind are looked at.
+    /// The maximum number of resources of each kind that are inspected.
     private static let most = 1_000
-    /// So many changes, and no older ones.
+    /// The maximum number of changes that are inspected, and their maximum age in milliseconds.
     private static let changes = 4_096, changeMemory: Int64 = 60_000
 
     let keyspace: Keyspace
     let time: WallTime
 
-    /// All of them, each with the right that one needs to see it. `tasks` are the last steps of tasks, and
-    /// `growth` tells how queues have grown.
+    /// Returns all checks, each with the permission required to see it. `tasks` are the recent task
+    /// transitions, and `growth` returns a queue's growth.
     func all(
         _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.Span)?
     ) -> [Found] {
@@ -50,7 +50,7 @@ struct SharedFigures {
         }
     }
 
-    /// Attempts that failed, by the kinds of their tasks.
+    /// Failed attempts, by task kind.
     private func failures(_ steps: [TransitionRecord]) -> [Found] {
         let failures: Set = ["retried", "given_up", "timed_out", "worker_gone"]
         let recent = steps.filter { span(since: $0.time) < TaskFigures.memory }
@@ -87,7 +87,8 @@ struct SharedFigures {
         }
     }
 
-    /// The key that was written most within the last minute, and the one with large values.
+    /// The most frequently written key of the last minute, and the most frequently written key with large
+    /// values.
     private func keys() -> [Found] {
         guard keyspace.isHistoryComplete,
             case .success(let places) = keyspace.changePlaces(from: keyspace.compactRevision.next)

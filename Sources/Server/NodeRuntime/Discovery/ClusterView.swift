@@ -1,8 +1,8 @@
 import JSON
 import Primitives
 
-/// A node's response to `GET /peer/cluster`: what a node with an empty data directory needs to find its
-/// place.
+/// A node's response to `GET /peer/cluster`: the information that a node with an empty data directory needs
+/// to join or rejoin.
 struct ClusterView: Sendable, Equatable {
     struct Member: Sendable, Equatable {
         var id: NodeID

@@ -4,14 +4,14 @@ import Store
 import Synchronization
 import WAL
 
-/// Asks a running cluster to admit this node and fills its data directory: the client's side of `--join`.
+/// Asks a running cluster to add this node and fills its data directory: the client side of `--join`.
 public typealias Admission = @Sendable (_ urls: [String], _ replacing: String?) throws -> Void
 
 /// Looks for the cluster of a node whose data directory is empty, and prepares the directory accordingly.
 final class Discovery: Sendable {
     /// How long a node that can't bootstrap looks for its cluster.
     private static let timeout = Instant.Span.seconds(60)
-    /// A leader calls with every heartbeat, so a caller that is silent for this long has gone.
+    /// A leader sends a request with every heartbeat, so a caller that is silent for this long is gone.
     private static let callerLifetime = Instant.Span.seconds(3)
     private static let maxCallers = 4
 
@@ -34,7 +34,7 @@ final class Discovery: Sendable {
         (self.configuration, self.admit, self.report) = (configuration, admit, report)
     }
 
-    /// Records a peer that has sent messages. It may be all that is left when the flags name only former
+    /// Records a peer that has sent messages. It may be the only usable seed when the flags name only former
     /// members.
     func noteCaller(at url: String?, of cluster: ClusterID) {
         guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }) else { return }
@@ -75,13 +75,13 @@ final class Discovery: Sendable {
         }
     }
 
-    /// Runs beside a cofounder that holds nothing yet. Calls `found` if a running cluster has no place for
-    /// it under its first id; ends without that when `stop` receives something.
+    /// Runs alongside an empty bootstrap member. Calls `found` if a running cluster does not have it under
+    /// its initial ID. Returns without calling it when `stop` receives a value.
     func watch(until stop: Mailbox<Void>, found: () -> Void) {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         var received: [Void] = []
-        // Peers that still know the node under its first id say so by then, which ends the search. Those of
-        // an earlier release have no other way to say it.
+        // Peers that still know the node under its initial ID confirm that within this time, which ends the
+        // search. Peers of an earlier release have no other way to confirm it.
         stop.wait(until: Clock.now() + .seconds(1), into: &received)
         while received.isEmpty {
             let plan = planner.plan(callers: recentCallers) { url in
@@ -121,8 +121,8 @@ final class Discovery: Sendable {
     }
 }
 
-/// No cluster could be reached by a node that needs one to start.
+/// A node that needs an existing cluster in order to start could not reach one.
 public struct ClusterUnavailable: Error, CustomStringConvertible {
-    /// What was tried, in one line.
+    /// A one-line description of the attempts.
     public let description: String
 }

@@ -9,11 +9,11 @@ import Replication
 import Store
 import WAL
 
-/// A cofounder's search for a running cluster, which lasts while the node holds nothing.
+/// A bootstrap member's search for a running cluster, which lasts while the node has no data.
 struct DiscoveryWatch {
     let discovery: Discovery
     let stop: Mailbox<Void>
-    /// Whether the node has to start again, as the cluster that was found requires.
+    /// Whether a cluster was found that requires the node to restart.
     var hasFoundCluster = false
 }
 
@@ -27,7 +27,7 @@ final class DiscoveryHandler: LoopComponent {
     private let responder: Responder
     private let permissions: PermissionChecker
     private let authenticator: Authenticator
-    /// Exists while a cofounder holds nothing.
+    /// Set while this node is an empty bootstrap member.
     private var search: DiscoveryWatch?
 
     init(
@@ -53,7 +53,7 @@ final class DiscoveryHandler: LoopComponent {
     func recordClusterFound() { search?.hasFoundCluster = true }
     func stopSearch() { _ = search?.stop.post(()) }
 
-    /// Whether the node has neither a log entry nor a vote, so that it loses nothing by starting again.
+    /// Whether the node has neither a log entry nor a vote, so that it loses nothing by restarting.
     var isBlank: Bool {
         core.eligibility.standing?.hasVote == false && core.node.replica.raft.lastIndex == .zero
     }
@@ -96,7 +96,7 @@ final class DiscoveryHandler: LoopComponent {
         return permissions.authorizer(principal).allows(Need(.admin, .cluster))
     }
 
-    /// Passes the sender of a peer request on to the search, if there is one.
+    /// Passes the sender of a peer request to discovery, if it is running.
     func recordCaller(_ request: Request, of cluster: ClusterID, on handle: RequestHandle) {
         guard let search, gate.isProvenPeer(request, from: transport.visitor(of: handle)) else {
             return
@@ -104,7 +104,7 @@ final class DiscoveryHandler: LoopComponent {
         search.discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: cluster)
     }
 
-    /// Ends the search once the node holds something, or a peer has recognised it as a member.
+    /// Ends the search once the node has data, or a peer has recognised it as a member.
     private func endSearchIfSettled() {
         guard !isBlank || core.eligibility.founding?.isReplaced == true else { return }
         stopSearch()

@@ -16,7 +16,7 @@ struct PeerProbe: ~Copyable {
     private var client: HTTPClient
     private var secrets: SecretClient
     private let keyring: PeerKeyring
-    /// The URLs that the operator has named. Only they see the join token.
+    /// The URLs that the operator configured. The join token is sent only to these.
     private let seeds: Set<String>
     private let authorization: String?
     private let process: String
@@ -29,14 +29,14 @@ struct PeerProbe: ~Copyable {
         authorization = configuration.joinAuthorization()
     }
 
-    /// Asks a node for its view, and to write a checkpoint if it has none that reaches `checkpoint`.
+    /// Requests a node's view, and asks it to write a checkpoint if it has none that reaches `checkpoint`.
     mutating func view(at url: String, checkpoint: LogIndex? = nil) -> ProbeResult {
         let result = requestView(at: url, checkpoint: checkpoint)
         guard result == .refused(Self.rejection) else { return result }
         return obtainSecret(from: url) ?? requestView(at: url, checkpoint: checkpoint)
     }
 
-    /// Returns nil once this node has the secret of the node at `url`, or else why it does not.
+    /// Returns nil once this node has the secret of the node at `url`, or else the reason why it does not.
     private mutating func obtainSecret(from url: String) -> ProbeResult? {
         switch secrets.offer(at: url) {
         case .rejected: return .refused(Self.rejection)
@@ -75,8 +75,8 @@ struct PeerProbe: ~Copyable {
     mutating func saveCheckpoint(
         from url: String, to path: String, progress: BackupListener
     ) throws(StartError) {
-        // A view may have been granted for the join token, which does not open checkpoints. If this fails, so
-        // does the copy.
+        // The join token may have been enough for the view, but it gives no access to checkpoints. If this
+        // fails, the copy fails too.
         _ = obtainSecret(from: url)
         let source = url + "/peer/snapshots/" + (try awaitCheckpoint(at: url))
         do {

@@ -3,11 +3,11 @@ import Primitives
 /// A URL at which a running cluster may be found.
 struct Seed: Sendable, Equatable {
     enum Source: Sendable, Equatable {
-        /// It is in `--join`.
+        /// Listed in `--join`.
         case join
-        /// It is in `--cluster`, under this name.
+        /// Listed in `--cluster` under this name.
         case listed(name: String)
-        /// A node of this cluster has sent messages from there.
+        /// A node of this cluster has sent messages from this URL.
         case caller(ClusterID)
     }
 
@@ -18,36 +18,38 @@ struct Seed: Sendable, Equatable {
 /// The result of asking a URL for its view.
 enum ProbeResult: Sendable, Equatable {
     case view(ClusterView)
-    /// This process answered: the URL is another name for its own address.
+    /// This process responded: the URL is an alias of its own address.
     case ownProcess
-    /// Something answered without a view, such as an earlier release.
+    /// The response was not a view, for example because it came from an earlier release.
     case unsupported
-    /// The node requires credentials, and has no member of this node's name.
+    /// The peer requires credentials, and has no member with this node's name.
     case notMember
-    /// The node requires credentials, and has this node's name itself.
+    /// The peer requires credentials, and has the same name as this node.
     case namesake
-    /// The node requires credentials that this one could not show, for this reason.
+    /// The peer requires credentials that this node could not provide, for this reason.
     case refused(String)
     case unreachable(String)
 }
 
 /// How a node with an empty data directory starts.
 enum StartPlan: Sendable, Equatable {
-    /// As its flags say: it bootstraps a cluster, or is a founder that catches up under its first id.
+    /// Start as the flags specify: bootstrap a cluster, or catch up as an initial member under the initial
+    /// ID.
     case asConfigured
-    /// It is a member already. It copies a checkpoint from this URL, and has no vote until it has caught up.
+    /// The node is already a member. It copies a checkpoint from this URL, and has no vote until it has
+    /// caught up.
     case rejoin(as: NodeID, from: String)
-    /// It asks these nodes to admit it, in place of a member if one is named.
+    /// Ask these nodes to add this one, replacing the named member if there is one.
     case join(through: [String], replacing: String?)
-    /// It can't decide yet, for this reason.
+    /// No decision is possible yet, for this reason.
     case wait(String)
 }
 
-/// Decides how a node with an empty data directory starts, so that one set of flags serves for its whole
-/// life.
+/// Decides how a node with an empty data directory starts, so that the same flags work for its whole
+/// lifetime.
 struct StartPlanner: Sendable {
     private let configuration: NodeConfiguration
-    /// The ids that the flags give at a bootstrap.
+    /// The members and IDs that the flags define for a bootstrap.
     private let listed: Roster
 
     init(_ configuration: NodeConfiguration) throws(StartError) {
@@ -68,7 +70,7 @@ struct StartPlanner: Sendable {
             + listedSeeds.filter { !joinURLs.contains($0.url) }
     }
 
-    /// Without the node's own, so that a cluster's first node can have the same `--join` as the others.
+    /// Excludes the node's own URL, so that a cluster's first node can have the same `--join` as the others.
     private var joinURLs: [String] {
         configuration.joinURLs.filter { $0 != listed.ownMember.url && $0 != configuration.advertise }
     }
@@ -83,12 +85,12 @@ struct StartPlanner: Sendable {
             case nil: break
             }
         }
-        // Cofounders have their own protocol, which bootstraps only if every one of them is empty.
+        // Bootstrap members have their own protocol, which proceeds only if all of them are empty.
         if isCofounder || (isSoleFounder && obstacles.isEmpty) { return .asConfigured }
         return .wait(obstacles.isEmpty ? "--join leads only to this node" : obstacles.joined(separator: "; "))
     }
 
-    /// Returns nil if the seed says nothing about this node's cluster.
+    /// Returns nil if the seed gives no information about this node's cluster.
     private func plan(_ seed: Seed, _ result: ProbeResult, _ probe: (String) -> ProbeResult) -> StartPlan? {
         let isRelevant = seed.source == .join || seed.source == .caller(listed.cluster)
         switch result {
@@ -114,7 +116,7 @@ struct StartPlanner: Sendable {
         }
     }
 
-    /// Whether a view is of this node's cluster, and not of one that has taken over an address.
+    /// Whether a view is of this node's cluster, and not of another one that has reused an address.
     private func belongsHere(_ view: ClusterView, at seed: Seed) -> Bool {
         let hasSameName = view.cluster == listed.cluster || view.clusterName == configuration.clusterName
         switch seed.source {
@@ -127,7 +129,7 @@ struct StartPlanner: Sendable {
     private func plan(in view: ClusterView, at seed: Seed, _ probe: (String) -> ProbeResult) -> StartPlan? {
         let isFounder = isCofounder && view.cluster == listed.cluster
         guard let member = view.member(named: configuration.name) else {
-            // Until the list is committed, the members are the founders.
+            // Until the member list is committed, the members are the initial ones.
             if isFounder, view.members.isEmpty { return .asConfigured }
             return admission(through: seed, replacing: configuration.replaces)
         }

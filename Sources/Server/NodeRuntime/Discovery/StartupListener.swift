@@ -5,8 +5,8 @@ import Platform
 import Primitives
 import Wire
 
-/// Serves the node's port while its data directory is prepared on another thread: it responds to probes,
-/// records the peers that call, and holds client requests for the node.
+/// Serves the node's port while another thread prepares its data directory. It responds to probes, records
+/// the peers that call, and holds client requests for the node.
 struct StartupListener {
     /// How long a client request is held. A bootstrap is quicker; a join may take much longer.
     private static let holdTimeout = Instant.Span.seconds(3)
@@ -25,7 +25,7 @@ struct StartupListener {
                 version: parleyVersion))
     }
 
-    /// Returns the requests that are left for the node, or nil if a signal asked the process to stop.
+    /// Returns the requests that the node still has to handle, or nil if a signal asked the process to stop.
     mutating func run(_ server: inout HTTPServer, _ poller: inout Poller) throws -> [Inbound]? {
         let signals = try SignalSource()
         try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
@@ -105,7 +105,7 @@ struct StartupListener {
     private var unavailable: Response {
         api.problem(
             .noLeader,
-            detail: "this node is starting: its data directory is empty, and it looks for its cluster",
+            detail: "this node is starting: its data directory is empty, and it is looking for its cluster",
             context: AnswerContext(revision: .zero))
     }
 }

@@ -1,11 +1,11 @@
-// The thread that writes checkpoints, serves them to peers and loads those of a leader, so that none of it
-// holds up the node loop. It works in small pieces and looks at its mailbox between them.
+// The thread that writes checkpoints, serves them to peers and loads the leader's, so that none of this
+// blocks the node loop. It works in small steps and checks its mailbox between them.
 import NodeCore
 import Platform
 import Primitives
 import WAL
 
-/// The checkpoint thread and what it owns.
+/// The checkpoint thread and its state.
 struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
     private var keeper: CheckpointKeeper<D>
     private let inbox: Mailbox<CheckpointCommand>

@@ -6,10 +6,11 @@ private let ownNames: Set = [
     "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
 ]
 
-/// Closes an existing data directory to other users. Returns a warning if stored data stays readable.
+/// Removes other users' access to an existing data directory. Returns a warning if stored data stays
+/// readable.
 ///
-/// Files that are not the node's keep their permissions, and so does a directory that offers such files to
-/// other users: the data directory may be a home directory or the root of a shared volume.
+/// Files that do not belong to the node keep their permissions, and so does a directory that shares such
+/// files with other users: the data directory may be a home directory or the root of a shared volume.
 public func closeDataDirectory(_ directory: String) -> String? {
     let names = (try? Files.list(directory)) ?? []
     let own = names.contains("identity") ? names.filter(ownNames.contains) : []

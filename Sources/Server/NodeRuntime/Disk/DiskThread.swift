@@ -1,11 +1,11 @@
-// The thread that owns the log on disk. It takes all that has come, writes it, syncs once, and reports: what
-// gathers during a sync is the next group.
+// The thread that owns the write-ahead log. It uses group commit: it writes all queued commands, syncs once
+// and reports. Commands that arrive during a sync form the next group.
 import NodeCore
 import Platform
 import Primitives
 import WAL
 
-/// The disk thread and what it owns.
+/// The disk thread and its state.
 struct DiskLoop<D: Disk & Sendable>: ~Copyable {
     private var keeper: LogKeeper<D>
     private let inbox: Mailbox<LogCommand>
@@ -24,7 +24,7 @@ struct DiskLoop<D: Disk & Sendable>: ~Copyable {
         self.slowness = slowness
     }
 
-    /// Runs until told to stop, or until the disk fails: then the node can't go on.
+    /// Runs until it is stopped or the disk fails, which is fatal for the node.
     consuming func run() {
         do throws(WALError) {
             while try turn() {}

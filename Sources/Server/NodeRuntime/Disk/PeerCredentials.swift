@@ -3,8 +3,8 @@
 import Curl
 import TLS
 
-/// Makes the client commands, and a node that joins, check CRLs and open connections. Call it before any
-/// thread starts.
+/// Enables CRL checks and the rechecking of open connections for client commands and for a joining node. Call
+/// it before any thread starts.
 public func enableOutboundCertificateChecks() {
     ClientFiles.makeProcessHooks = {
         TLSHooks(OutboundTLS(authorities: $0.authorities, certificate: $0.certificate, key: $0.key))
@@ -21,7 +21,7 @@ extension TLSFiles {
         )
     }
 
-    /// For a running node, which uses only what a reload has validated.
+    /// For a running node, which uses only files that a reload has validated.
     func clientFiles(_ secrets: ServerSecrets) -> ClientFiles { clientFiles(OutboundTLS(secrets)) }
 
     private func clientFiles(_ outbound: OutboundTLS) -> ClientFiles {

@@ -1,13 +1,12 @@
-// Real files. Every call is repeated when a signal interrupts it and continued when the kernel does less than
-// asked.
+// File I/O on the real file system. Calls are retried after EINTR, and short reads and writes are continued.
 
 import Glibc
 import Platform
 public import WAL
 
-/// The ``Disk`` of the operating system. Has no state: any number may be made, on any thread.
+/// The operating system's ``Disk``. It is stateless, so any number may be created, on any thread.
 public struct PosixDisk: Disk, Sendable {
-    /// Makes the disk.
+    /// Creates a disk.
     public init() {}
 
     /// Creates or empties a file (`open`) that other users cannot read.
@@ -20,12 +19,12 @@ public struct PosixDisk: Disk, Sendable {
         try opened(.open, path, O_RDWR)
     }
 
-    /// Closes it; an error has no meaning here, for whatever counts was synced before.
+    /// Closes a file. Errors are ignored, because all important data was synced before.
     public func close(_ file: DiskFile) {
         _ = Glibc.close(file.number)
     }
 
-    /// The file's length (`fstat`).
+    /// Returns the file's length (`fstat`).
     public func size(of file: DiskFile) throws(DiskError) -> Int {
         var status = stat()
         try check(.read, file.path) { fstat(file.number, &status) }
@@ -49,7 +48,7 @@ public struct PosixDisk: Disk, Sendable {
         return done
     }
 
-    /// Writes (`pwrite`) until all is written.
+    /// Writes all bytes (`pwrite`).
     public func write(_ bytes: [UInt8], to file: DiskFile, at offset: Int) throws(DiskError) {
         var done = 0
         while done < bytes.count {
@@ -71,12 +70,12 @@ public struct PosixDisk: Disk, Sendable {
         guard code == 0 else { throw DiskError(.allocate, file.path, code: code) }
     }
 
-    /// Makes data and length durable (`fdatasync`). Not repeated, whatever it says: see ``Disk/sync(_:)``.
+    /// Makes the data and length durable (`fdatasync`). Never retried after an error: see ``Disk/sync(_:)``.
     public func sync(_ file: DiskFile) throws(DiskError) {
         guard fdatasync(file.number) == 0 else { throw DiskError(.sync, file.path, code: errno) }
     }
 
-    /// Unlike a sync it does not make the file system write down how long the file is (`sync_file_range`).
+    /// Writes back dirty pages (`sync_file_range`). Unlike a sync, it does not persist the file's length.
     public func push(_ file: DiskFile) throws(DiskError) {
         do throws(SystemError) {
             try Files.push(file.number)
@@ -89,14 +88,14 @@ public struct PosixDisk: Disk, Sendable {
         _ = posix_fadvise(file.number, 0, 0, POSIX_FADV_DONTNEED)
     }
 
-    /// Makes a folder's names durable (`fsync`).
+    /// Makes a directory's entries durable (`fsync`).
     public func syncDirectory(_ path: String) throws(DiskError) {
         let folder = try opened(.sync, path, O_RDONLY | O_DIRECTORY)
         defer { close(folder) }
         guard fsync(folder.number) == 0 else { throw DiskError(.sync, path, code: errno) }
     }
 
-    /// Renames (`rename`).
+    /// Renames a file (`rename`).
     public func rename(_ path: String, to newPath: String) throws(DiskError) {
         try check(.rename, path) { Glibc.rename(path, newPath) }
     }
@@ -106,7 +105,7 @@ public struct PosixDisk: Disk, Sendable {
         try check(.remove, path) { unlink(path) }
     }
 
-    /// Lists names (`readdir`).
+    /// Lists a directory's entries (`readdir`).
     public func list(_ directory: String) throws(DiskError) -> [String] {
         guard let stream = opendir(directory) else { throw DiskError(.read, directory, code: errno) }
         defer { closedir(stream) }
@@ -130,8 +129,8 @@ public struct PosixDisk: Disk, Sendable {
         throw DiskError(.create, path, code: errno)
     }
 
-    /// Locks (`flock`, exclusive, without waiting). The lock goes with the descriptor, also when the process
-    /// is killed.
+    /// Takes an exclusive lock without blocking (`flock`). The lock is released with the descriptor, even if
+    /// the process is killed.
     public func lock(_ path: String) throws(DiskError) -> DiskFile {
         let file = try opened(.lock, path, O_RDWR | O_CREAT)
         do {

@@ -5,17 +5,17 @@ import Primitives
 import Synchronization
 import TLS
 
-/// Reloads certificates and keys when their files change, and on SIGHUP, when it also reopens the log file.
-/// It has a thread of its own, because a file system may hang.
+/// Reloads certificates and keys when their files change and on SIGHUP, which also reopens the log file. It
+/// has its own thread, because a file system may hang.
 final class SecretFiles: Sendable {
     /// The result of reading the files.
     enum News {
-        /// New connections show another certificate, or believe others.
+        /// New connections use a new certificate or new trusted CAs.
         case certificates
         case keys([SharedKey])
-        /// What has changed can't be used: what was there before goes on.
+        /// The changed files are invalid, so the previous ones stay in use.
         case failure(String)
-        /// A requested reload has ended, with this line for the log.
+        /// A requested reload has finished, with this log line.
         case reloaded(String, hasFailed: Bool)
     }
 
@@ -31,7 +31,7 @@ final class SecretFiles: Sendable {
     ) throws(SystemError) {
         let commands = try Mailbox<Command>(capacity: 16)
         self.commands = commands
-        // What came through a pipe comes only once.
+        // A pipe can be read only once.
         let keyFile = keyFile.flatMap { isRegularFile($0) ? $0 : nil }
         let loop = SecretLoop(
             secrets: secrets, keyFile: keyFile, keys: keys, log: log,
@@ -42,7 +42,7 @@ final class SecretFiles: Sendable {
     /// Requests a reload. If the mailbox is full, a reload is pending already.
     func reload() { _ = commands.post(.reload) }
 
-    /// Ends the thread. Nobody waits for it: its file system may hang.
+    /// Stops the thread without waiting for it, because its file system may hang.
     func stop() { _ = commands.post(.stop) }
 }
 
@@ -103,7 +103,7 @@ private struct SecretLoop: ~Copyable {
         report(.reloaded("SIGHUP: \(line)", hasFailed: !failures.isEmpty))
     }
 
-    /// Takes over the valid files. Returns what is wrong with the others, or an empty string.
+    /// Loads the valid files. Returns the errors of the others, or an empty string.
     private mutating func readSecrets(evenIfUnchanged: Bool) -> String {
         var faults: [String] = []
         if let reload = secrets?.refresh(force: evenIfUnchanged) {

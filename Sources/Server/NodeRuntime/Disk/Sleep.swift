@@ -3,7 +3,7 @@ import Platform
 import Primitives
 
 extension CurrentThread {
-    /// Does nothing for about this long. Not on the node loop, unless it is to stand still.
+    /// Sleeps for about this long. Must not be called on the node loop, except to inject a pause.
     static func sleep(for span: Instant.Span) {
         guard span > .zero else { return }
         var left = timespec(

@@ -1,9 +1,8 @@
-// Files that are only looked at.
 import Glibc
 import WAL
 
-/// Reads real files and leaves them as they are, also where they can't be written: whatever is written,
-/// removed or renamed seems to be so, and is not.
+/// Reads real files without modifying them, even on read-only media. Writes, removals and renames report
+/// success but do nothing.
 struct UntouchedDisk: Disk, Sendable {
     private let disk = PosixDisk()
 
@@ -17,7 +16,7 @@ struct UntouchedDisk: Disk, Sendable {
         }
     }
 
-    /// Nobody may write while it is read. A folder that never had a lock has nobody who does.
+    /// Prevents a node from writing during the read. A directory without a lock file has no running node.
     func lock(_ path: String) throws(DiskError) -> DiskFile {
         do throws(DiskError) {
             let file = try open(path)

@@ -3,10 +3,10 @@ public import Links
 import Platform
 import Primitives
 
-/// One is in use, and the others are while it is changed.
+/// One key is in use; the others are accepted during a rotation.
 private let mostKeys = 8
 
-/// The cluster's keys in a file: 32 hexadecimal digits each, with blanks or line ends between them.
+/// Reads the cluster keys from a file: 32 hexadecimal digits each, separated by whitespace.
 public func readClusterKeys(_ path: String) throws(StartError) -> [SharedKey] {
     var text = [UInt8](repeating: 0, count: 4_096)
     var length = 0
@@ -29,8 +29,8 @@ public func readClusterKeys(_ path: String) throws(StartError) -> [SharedKey] {
     let keys = parts.compactMap { SharedKey(hexadecimal: $0) }
     guard keys.count == parts.count, (1...mostKeys).contains(keys.count) else {
         throw .usage(
-            "--cluster-key-file \(path): a key is 32 hexadecimal digits, as of openssl rand -hex 16; "
-                + "\(mostKeys) are taken at most")
+            "--cluster-key-file \(path): a key is 32 hexadecimal digits (openssl rand -hex 16), and "
+                + "the file must have 1 to \(mostKeys) keys")
     }
     return keys
 }

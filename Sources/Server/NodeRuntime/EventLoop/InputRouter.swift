@@ -83,7 +83,7 @@ final class InputRouter: EnvironmentAccess {
     private func handleSecrets(_ event: SecretFiles.News) {
         switch event {
         case .certificates:
-            report(.notice("the files for TLS have changed: new connections use them"))
+            report(.notice("the TLS files have changed: new connections use them"))
             for warning in serverSecrets?.warnings(hasPeers: !roster.peers.isEmpty) ?? [] {
                 report(.warning(warning))
             }
@@ -91,7 +91,7 @@ final class InputRouter: EnvironmentAccess {
         case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
         case .keys(let keys):
             gate.keyring.use(keys)
-            report(.notice("the cluster's keys are others: \(keys.count) are taken"))
+            report(.notice("the cluster keys have changed: \(keys.count) are accepted"))
         }
     }
 
@@ -108,7 +108,7 @@ final class InputRouter: EnvironmentAccess {
             resources.recordLogSpace(isShort: isShort)
             return
         case .cut:
-            waiters.isStirred = true  // The newest checkpoint counts from now on.
+            waiters.isStirred = true  // The newest checkpoint is now in effect.
             backups.logWasTruncated()
         case .read: break
         }
@@ -118,10 +118,10 @@ final class InputRouter: EnvironmentAccess {
     private func handleCheckpoint(_ event: CheckpointReport) {
         switch event {
         case .written(_, _, let bytes, let took): metrics.checkpointed(bytes: bytes, took: took)
-        case .failed(let reason): report(.warning("no checkpoint: \(reason)"))
+        case .failed(let reason): report(.warning("cannot write a checkpoint: \(reason)"))
         case .damaged(let position, let reason):
             metrics.foundDamagedCheckpoint()
-            report(.warning("checkpoint \(position) is damaged, a new one is written: \(reason)"))
+            report(.warning("checkpoint \(position) is damaged, writing a new one: \(reason)"))
         case .part(let request, let offset, let bytes, let total):
             snapshots.respondWithPart(request, offset, bytes, total)
         case .snapshotFailed(let reference, let reason):

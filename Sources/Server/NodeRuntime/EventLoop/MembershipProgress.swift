@@ -17,7 +17,7 @@ struct MembershipProgress {
     var latest: Configuration
     /// This node, if a peer has reported its removal. It receives no more entries then.
     var removedSelf: NodeID?
-    /// The members that do not answer this node.
+    /// The members that do not respond to this node.
     var unreachable: Set<NodeID> = []
 
     /// Returns the status of a change that set the roles of `targets` in version `version` of the list.
@@ -69,7 +69,7 @@ struct MembershipProgress {
     }
 
     private var pending: MembershipStatus {
-        // The voters change all at once, so any incoming voter holds up every change of voters.
+        // The voters change all at once, so any incoming voter blocks every change of voters.
         let absent = incomingVoters.filter { unreachable.contains($0.id) }.map(\.name)
         if !absent.isEmpty {
             return .pending(

@@ -2,65 +2,64 @@ public import Links
 public import Primitives
 public import TLS
 
-/// What an operator decides about a node.
+/// The operator's settings for a node.
 public struct NodeConfiguration: Sendable {
     /// The node's name in the cluster.
     public var name: String
-    /// Where it listens, `host:port`.
+    /// The listen address, as `host:port`.
     public var listen: String
-    /// The URL that clients are told, by this node and by the others; nil: what the member list says. Peers
-    /// use that list alone.
+    /// The URL that all nodes give clients for this node; nil to use the one in the member list. Peers use
+    /// only that list.
     public var advertise: String?
-    /// Where its data lies.
+    /// The path of the data directory.
     public var dataDirectory: String
-    /// All members at the cluster's first start, this node among them, each with the URL that the others
-    /// reach it at.
+    /// The initial members of the cluster, including this node, each with its peer URL.
     public var members: [(name: String, url: String)]
     /// Nodes of a running cluster, which a node with an empty data directory joins.
     public var joinURLs: [String] = []
-    /// Reads the `Authorization` header with which it asks them, if it has a token.
+    /// Returns the `Authorization` header for the join request, if there is a token.
     public var joinAuthorization: @Sendable () -> String? = { nil }
-    /// The member whose place it takes when it joins.
+    /// The member that this node replaces when it joins.
     public var replaces: String?
-    /// Whether this node's URL among them is a guess, since it listens at every address.
+    /// Whether this node's URL in `members` is a guess, because it listens on all interfaces.
     public var guessesURL = false
-    /// What the cluster is called.
+    /// The name of the cluster.
     public var clusterName = "parley"
     /// The first key encrypts datagrams and authenticates this node to its peers; all are accepted.
     public var clusterKeys: [SharedKey] = []
     /// The file with the keys, which is read again when it changes.
     public var clusterKeyFile: String?
-    /// The files for encrypted connections; nil: it speaks plain text only.
+    /// The TLS files; nil to serve only plain HTTP.
     public var tls: TLSFiles?
-    /// Whether who speaks plain text, shows no certificate or does not prove to know the key is served as
-    /// well: while a cluster changes over.
+    /// Whether to also serve plain HTTP and callers without a certificate or the cluster key, while a cluster
+    /// migrates to TLS or keys.
     public var allowsInsecure = false
-    /// How often a leader tells its followers that it lives.
+    /// The interval between a leader's heartbeats.
     public var heartbeat = Instant.Span.milliseconds(100)
-    /// After how long without a leader a follower campaigns at the earliest; at the latest after twice that.
+    /// The minimum time without a leader before a follower campaigns. The maximum is twice that.
     public var electionTimeout = Instant.Span.milliseconds(500)
-    /// Bytes of log after which a checkpoint is due, if the data is not larger.
+    /// The log size in bytes at which a checkpoint is due, unless the data is larger.
     public var checkpointLogBytes = 64 << 20
-    /// The memory that the process may have, in bytes; nil: what the container or the machine has.
+    /// The memory limit in bytes; nil to use that of the container or machine.
     public var memoryLimit: Int?
-    /// Connections that may be open.
+    /// The maximum number of open client connections.
     public var httpMaxConnections = 12_000
-    /// `Host` values that are answered; empty: all.
+    /// The accepted `Host` values; empty to accept all.
     public var allowHosts: [String] = []
-    /// Origins whose pages may use the node.
+    /// The origins that may send cross-origin requests.
     public var corsOrigins: [String] = []
-    /// Whether faults may be set on the links between nodes.
+    /// Whether fault injection is enabled.
     public var enablesFaults = false
-    /// The highest level of forms that this node lets the cluster agree on.
+    /// The highest format level that this node lets the cluster adopt.
     public var highestLevel = FormatLevel.newest
-    /// The backups that the node keeps by itself; nil: none.
+    /// The settings for scheduled backups; nil to disable them.
     public var keptBackups: KeptBackups?
-    /// The file in which it stands who changed what, and who was refused; nil: none.
+    /// The audit log file, which records changes and rejections; nil to write none.
     public var auditLog: AuditLog?
-    /// The least severe messages that are logged.
+    /// The minimum severity of logged messages.
     public var logLevel = "info"
 
-    /// A node with the default settings.
+    /// Creates a configuration with the default settings.
     public init(name: String, listen: String, dataDirectory: String, members: [(name: String, url: String)]) {
         self.name = name
         self.listen = listen
@@ -69,14 +68,14 @@ public struct NodeConfiguration: Sendable {
     }
 }
 
-/// Why a node could not start or go on. One clear line each.
+/// The reason why a node could not start or continue, as a one-line message.
 public enum StartError: Error, Sendable, Equatable {
-    /// The operator asked for something impossible.
+    /// The flags or arguments are invalid.
     case usage(String)
-    /// What was asked for failed.
+    /// The requested operation failed.
     case failure(String)
 
-    /// The line.
+    /// The error message.
     public var line: String {
         switch self {
         case .usage(let line), .failure(let line): line
@@ -84,24 +83,24 @@ public enum StartError: Error, Sendable, Equatable {
     }
 }
 
-/// What a running node tells the program around it.
+/// An event that a running node reports to the program that hosts it.
 public enum NodeNews: Sendable {
-    /// It takes connections at this URL.
+    /// The node accepts connections at this URL.
     case listening(url: String)
-    /// Its role changed, in words.
+    /// A description of a change of the node's Raft role.
     case transition(String)
-    /// What it believes of a member has changed, in words.
+    /// A description of a change of a member's state.
     case member(String)
-    /// Another leader is known, or none.
+    /// The known leader has changed; `name` is nil if there is none.
     case leader(name: String?, term: UInt64)
-    /// The cluster uses this level of forms from now on: releases that can't read it are shut out.
+    /// The cluster now uses this format level, which excludes releases that can't read it.
     case level(FormatLevel)
-    /// Something that an operator should know.
+    /// A problem that an operator should know about.
     case warning(String)
-    /// Something that was done as an operator wished.
+    /// An informational message, such as the result of an operator's action.
     case notice(String)
-    /// Something was done for a request that its caller traces.
+    /// A step in handling a traced request.
     case request(RequestNews)
-    /// It was told to stop and hands over.
+    /// The node was asked to stop and is shutting down.
     case stopping
 }

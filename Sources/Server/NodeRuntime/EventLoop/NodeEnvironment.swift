@@ -18,9 +18,9 @@ final class NodeEnvironment {
     let startedAt: Instant
     /// The start of the current turn.
     var now: Instant
-    /// Civil time as the node takes it: corrected, should the machine's clock be wrong.
+    /// The wall-clock time, corrected if the machine's clock is wrong.
     var wall: WallTime
-    /// Civil time as far as the log may go by it.
+    /// The wall-clock time to use for log entries.
     var logTime: WallTime
     var roster: Roster
     var runState = RunState.running

@@ -9,7 +9,7 @@ import Store
 ///
 /// A turn drains what has arrived, steps all of it, and then writes, syncs and sends once per destination.
 final class NodeLoop: EnvironmentAccess {
-    /// Tokens of the poller that are not the HTTP server's.
+    /// The poller tokens that do not belong to the HTTP server.
     enum Token {
         static let mailbox: UInt64 = 1
         static let signals: UInt64 = 2
@@ -50,7 +50,7 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Brings the components in line with the restored state, before the first turn.
     func prepare() throws(StartError) {
-        // What was due while the data was loaded is not late.
+        // Timers that expired while the data was loading do not count as event loop delay.
         runsSince = Clock.now()
         components.services.permissions.assessAuthState()
         try components.operations.serviceState.restore()
@@ -81,7 +81,7 @@ final class NodeLoop: EnvironmentAccess {
         var due = process.http.deadline
         if due > .zero { due = min(due, scheduler.nextDeadline) }
         poller.wait(until: due, into: &ready)
-        // A deadline may have passed long before it began to count.
+        // A deadline may have been in the past when it was set.
         let since = max(due, runsSince, now)
         environment.now = Clock.now()
         let delay = now - since

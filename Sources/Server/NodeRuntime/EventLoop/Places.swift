@@ -1,5 +1,5 @@
-// Who may have how many of the process's descriptors: without a share for each, clients that say nothing
-// could keep out the other nodes, or leave none for the log.
+// Divides the process's file descriptors, so that idle clients cannot lock out peers or leave none for the
+// log.
 import API
 import HTTP
 import HTTPServer
@@ -7,28 +7,28 @@ import Platform
 import Primitives
 import TLS
 
-/// How many descriptors are for what.
+/// The number of descriptors reserved for each purpose.
 struct Places: Equatable {
-    /// Connections of other nodes, beyond those of clients.
+    /// Inbound peer connections, in addition to those of clients.
     static let ofPeers = 128
-    /// Files, and connections to other nodes.
+    /// Files and outbound peer connections.
     static let ofOwn = 96
-    /// However few descriptors there are, so many clients are let in.
+    /// The minimum number of client connections, however low the descriptor limit is.
     static let leastOfClients = 16
 
-    /// How many connections are for clients.
+    /// The maximum number of client connections.
     let ofClients: Int
 
-    /// Shares out `descriptors` if so many clients are wanted.
+    /// Allows as many of the wanted `clients` as fit in `descriptors`.
     init(clients: Int, descriptors: Int) {
         ofClients = min(clients, max(Self.leastOfClients, descriptors - Self.ofPeers - Self.ofOwn))
     }
 
-    /// How many descriptors there must be for so many clients.
+    /// Returns the number of descriptors needed for this many clients.
     static func descriptors(for clients: Int) -> Int { clients + ofPeers + ofOwn }
 }
 
-/// Listens, with places for as many clients as there may be descriptors, and places for the other nodes.
+/// Starts listening, with as many client connections as the descriptor limit allows and a reserve for peers.
 func makeServer(
     _ configuration: NodeConfiguration, _ limits: HTTP.Limits, _ gate: Gate, _ handshakes: Handshakes?,
     _ report: (NodeNews) -> Void
@@ -36,13 +36,13 @@ func makeServer(
     let wanted = configuration.httpMaxConnections
     let ofHandshakes = handshakes == nil ? 0 : Handshakes.descriptors
     let descriptors = ProcessLimits.allowDescriptors(Places.descriptors(for: wanted) + ofHandshakes)
-    // There is one handshake for each connection at most.
+    // There is at most one handshake per connection.
     let places = Places(clients: wanted, descriptors: max(descriptors - ofHandshakes, descriptors / 2))
     if places.ofClients < wanted {
         report(
             .warning(
-                "\(places.ofClients) clients may be connected, not \(wanted): the process may have no more "
-                    + "than \(descriptors) open files (ulimit -Hn)"))
+                "at most \(places.ofClients) clients can connect, not \(wanted): the process is "
+                    + "limited to \(descriptors) open files (ulimit -Hn)"))
     }
     return try HTTPServer(
         listeningOn: configuration.listen, limits: limits, maxConnections: places.ofClients,

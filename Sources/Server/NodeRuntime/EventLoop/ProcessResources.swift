@@ -16,7 +16,7 @@ struct ProcessResources {
     let datagrams: Datagrams
     let peerChannel: any PeerChannel
     let resolver: AddressFinder
-    /// What is wrong with the links, on purpose; nil unless that was enabled.
+    /// The injected faults; nil unless fault injection is enabled.
     let faultControl: FaultControl?
 
     let mailbox: Mailbox<NodeInput>
@@ -27,10 +27,10 @@ struct ProcessResources {
     let backupQueue: Mailbox<BackupCommand>
 
     let auditFile: AuditFile?
-    /// What it shows to those who want to talk to it encrypted; nil if nobody can.
+    /// The server's TLS certificates; nil without TLS.
     let serverSecrets: ServerSecrets?
     let secretFiles: SecretFiles?
-    /// By what an administrator who has lost the way in is let in on this machine.
+    /// The token with which a locked-out administrator regains access from this machine.
     let machineToken: MachineToken?
     /// The format level that the data directory records.
     let persistedLevel: FormatLevel

@@ -5,7 +5,7 @@ import Primitives
 struct QuorumCheck {
     var configuration: Configuration
     var own: NodeID
-    /// The members that do not answer this node.
+    /// The members that do not respond to this node.
     var unreachable: Set<NodeID> = []
     /// The voters that abstain, because they are new or are rejoining after a lost disk.
     var abstaining: Set<NodeID> = []

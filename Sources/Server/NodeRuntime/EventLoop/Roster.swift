@@ -2,34 +2,34 @@ import Primitives
 import Store
 import WAL
 
-/// Who is who: names, numbers and URLs of the members.
+/// The names, IDs and URLs of the members.
 struct Roster: Sendable {
     struct Member: Sendable {
         var id: NodeID
         var name: String
-        /// Where the other nodes reach it.
+        /// The URL at which peers reach the member.
         var url: String
-        /// What clients are told instead, if it is another URL.
+        /// The URL for clients, if it differs.
         var advertised: String?
-        /// Where it says itself that it is, or the cluster does, if that is somewhere else.
+        /// An alternative peer URL, reported by the member itself or by the cluster.
         var announced: String?
-        /// Where the cluster says that it is, if it says so.
+        /// The peer URL in the replicated member list, if there is one.
         var agreed: String?
-        /// Until when it is not looked for elsewhere.
+        /// The earliest time at which the alternative URL is tried.
         var staysUntil = Instant.zero
 
-        /// Where clients reach it.
+        /// The URL at which clients reach the member.
         var clientURL: String { advertised ?? url }
     }
 
-    /// By number.
+    /// Sorted by ID.
     private(set) var members: [Member]
     let own: NodeID
-    /// Of a cluster that was begun with a list it follows from the names, so that nodes that were given
-    /// different lists refuse each other.
+    /// For a cluster bootstrapped from a list, this is derived from the names, so that nodes with different
+    /// lists reject each other.
     let cluster: ClusterID
 
-    /// The members of a cluster that begins with a list: their numbers are their places among the names.
+    /// Creates the initial member list from the configuration. IDs are assigned in name order.
     init(_ configuration: NodeConfiguration) throws(StartError) {
         let sorted = configuration.members.sorted { $0.name < $1.name }
         guard !sorted.isEmpty else { throw .usage("the cluster has no members") }
@@ -37,7 +37,7 @@ struct Roster: Sendable {
         for (place, member) in sorted.enumerated() {
             guard ClusterMember.isName(member.name) else {
                 throw .usage(
-                    "'\(member.name)' is not a name: use letters, digits, '-', '_' and '.', 64 at most")
+                    "'\(member.name)' is not a valid name: use at most 64 letters, digits, '-', '_' and '.'")
             }
             guard members.last?.name != member.name else {
                 throw .usage("the cluster names '\(member.name)' twice")
@@ -59,13 +59,15 @@ struct Roster: Sendable {
         let identity = "\(configuration.clusterName)\n" + members.map(\.name).joined(separator: "\n")
         cluster = ClusterID(fnv1a(identity.utf8))
         if let url = configuration.advertise {
-            guard Self.isFitToTell(url.utf8) else { throw .usage("'\(url)' can't be told to clients") }
+            guard Self.isFitToTell(url.utf8) else {
+                throw .usage("'\(url)' is not a valid URL to advertise to clients")
+            }
             advertise(url, for: own.id)
         }
     }
 
-    /// The members that a data folder knows of. Where a list from the start names one, it says where that one
-    /// is: it may be newer.
+    /// Creates the member list of an existing data directory. A URL from the flags takes precedence, because
+    /// it may be newer.
     init(
         of folder: FolderIdentity, _ agreed: [ClusterMember], startedAs listed: Roster, guessesURL: Bool
     ) {
@@ -83,7 +85,7 @@ struct Roster: Sendable {
         }
     }
 
-    /// Takes over who belongs to the cluster now. Answers who is somewhere else than before.
+    /// Adopts the replicated member list. Returns the members whose URL has changed.
     @discardableResult mutating func follow(_ agreed: [ClusterMember]) -> [Member] {
         var moved: [Member] = []
         members = agreed.map { member in
@@ -93,7 +95,7 @@ struct Roster: Sendable {
                 moved.append(known)
             }
             known.agreed = member.url
-            // Who was met before the state told of it has no name until then.
+            // A peer that made contact before the state listed it has had no name until now.
             known.name = member.name
             return known
         }
@@ -102,25 +104,25 @@ struct Roster: Sendable {
 
     func member(_ id: NodeID) -> Member? { members.first { $0.id == id } }
     func member(named name: String) -> Member? { members.first { $0.name == name } }
-    /// This node; after it has been removed what it was.
+    /// This node, or a placeholder after it has been removed.
     var ownMember: Member { member(own) ?? Member(id: own, name: "\(own)", url: "") }
     var peers: [Member] { members.filter { $0.id != own } }
 
-    /// A member wants clients to be told this URL, or none but that of the list.
+    /// Sets a member's client URL; nil to use its peer URL.
     mutating func advertise(_ url: String?, for member: NodeID) {
         guard let place = members.firstIndex(where: { $0.id == member }) else { return }
         members[place].advertised = url == members[place].url ? nil : url
     }
 
-    /// A member says that nodes reach it at this URL.
+    /// Records the peer URL that a member reports for itself.
     mutating func announce(_ url: String?, for member: NodeID) {
         guard let place = members.firstIndex(where: { $0.id == member }) else { return }
         let url = url.flatMap { ClusterMember.normalised(url: $0) }
         members[place].announced = url == members[place].url ? nil : url
     }
 
-    /// A member was not reached. If it says that it is somewhere else, that is tried from now on, and after a
-    /// while the first place again: which of the two is right may differ from node to node.
+    /// Switches an unreachable member to its alternative URL, if it has one, and returns that URL. Later
+    /// failures switch back, because the correct URL may differ from node to node.
     mutating func turn(_ member: NodeID, at now: Instant) -> String? {
         guard let place = members.firstIndex(where: { $0.id == member }), now >= members[place].staysUntil,
             let other = members[place].announced
@@ -131,7 +133,7 @@ struct Roster: Sendable {
         return other
     }
 
-    /// Whether a URL may stand in headers and answers.
+    /// Whether a URL is safe to include in headers and responses.
     static func isFitToTell(_ url: some Collection<UInt8>) -> Bool {
         url.count <= 512 && url.starts(with: "http".utf8) && url.allSatisfy { $0 > 32 && $0 < 127 }
     }

@@ -20,16 +20,16 @@ import Wire
 
 /// How ``runNode(_:admit:onEvent:)`` ended.
 public enum NodeExit: Sendable {
-    /// The node was asked to stop, and has handed over.
+    /// The node was asked to stop and has shut down gracefully.
     case stopped
-    /// It was asked to stop while a thread still prepared its data directory.
+    /// The node was asked to stop while a thread was still preparing its data directory.
     case interrupted
 }
 
-/// Runs one node until it is told to stop by SIGTERM or SIGINT and has handed over, or until it can't go on.
+/// Runs one node until it has shut down after SIGTERM or SIGINT, or until it fails.
 ///
 /// `report` is called on the node's own thread and must not block. Throws a ``StartError``,
-/// ``ClusterUnavailable``, or what `admit` throws.
+/// ``ClusterUnavailable``, or any error from `admit`.
 public func runNode(
     _ configuration: NodeConfiguration, admit: @escaping Admission,
     onEvent report: @escaping @Sendable (NodeNews) -> Void
@@ -42,13 +42,13 @@ public func runNode(
     while true {
         if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
         report(
-            .notice("a cluster is running already, and this node holds nothing: it starts as a member of it"))
+            .notice("a cluster is running already, and this node has no data: restarting as a member of it"))
         try starting { try DataFolder.disown(configuration.dataDirectory, on: PosixDisk()) }
         isRestart = true
     }
 }
 
-/// Returns nil if the node holds nothing and has to start again.
+/// Returns nil if the node has no data and must restart.
 private func start(
     _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
     _ report: @escaping @Sendable (NodeNews) -> Void
@@ -69,7 +69,7 @@ private func start(
     var inbound: [Inbound] = []
     if try owner(of: configuration, on: PosixDisk()) != nil {
         if !configuration.joinURLs.isEmpty {
-            report(.notice("the data directory belongs to a member already: --join is passed over"))
+            report(.notice("the data directory belongs to a member already: --join is ignored"))
         }
     } else if isRestart || !discovery.planner.isCofounder {
         var listener = StartupListener(configuration, discovery, gate)
@@ -84,7 +84,7 @@ private func start(
     let opened = try open(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
     let roster = opened.roster
     let restored = opened.restored
-    // What was read to get there is of no use any more.
+    // Release the memory used during recovery.
     Memory.trim()
     for note in restored.notes { report(.warning(note)) }
     let listening = Listening(
@@ -106,7 +106,7 @@ private func starting<Result: ~Copyable>(_ body: () throws -> Result) throws(Sta
     }
 }
 
-/// What a node has before its data directory is open.
+/// The resources that a node has before its data directory is open.
 private struct Listening: ~Copyable {
     let signals: SignalSource
     let server: HTTPServer
@@ -116,7 +116,7 @@ private struct Listening: ~Copyable {
     let inbound: [Inbound]
 }
 
-/// Starts the search that runs beside a cofounder while it holds nothing.
+/// Starts the discovery thread that runs while a bootstrap member has no data.
 private func watchForCluster(
     _ discovery: Discovery, _ handler: DiscoveryHandler, _ mailbox: Mailbox<NodeInput>
 ) throws(SystemError)
@@ -164,7 +164,7 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     return limits
 }
 
-/// Opens the file in which it stands who asks for what, if there is to be one.
+/// Opens the audit log file, if one is configured.
 private func openAuditFile(
     _ configuration: NodeConfiguration, reports: Mailbox<NodeInput>
 ) throws(StartError) -> AuditFile? {
@@ -175,7 +175,7 @@ private func openAuditFile(
     return try AuditFile(log, NativeAPI(settings: settings)) { _ = reports.post(.audit($0)) }
 }
 
-/// Has the peers' names looked up, for the transport and the node.
+/// Starts resolving the peers' host names for the transport and the node.
 private func findAddresses(
     of members: [Roster.Member], for peers: PeerTransport, _ mailbox: Mailbox<NodeInput>
 ) throws(SystemError) -> AddressFinder {
@@ -200,7 +200,7 @@ func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster, _ keyring
     return headers + keyring.headers.map { "\($0.name): \($0.value)" }
 }
 
-/// Starts the threads, runs the node loop on this one, and ends the threads.
+/// Starts the threads, runs the node loop on the current one, and stops the threads.
 private func run(
     _ configuration: NodeConfiguration, _ roster: Roster, _ gate: Gate, _ secrets: ServerSecrets?,
     _ listening: consuming Listening, _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery,
@@ -223,7 +223,8 @@ private func run(
         secrets, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
     ) { mailbox.deliver(.secrets($0)) }
-    // Whatever is kept of what was restored would stay in memory for as long as the node runs.
+    // Move the replica out: any remaining reference would keep the restored state in memory for as long as
+    // the node runs.
     let replica = restored.takeReplica()
     let entitlement = Entitlement(
         own: roster.own, peers: roster.peers.map(\.id), standing: restored.standing,
@@ -296,7 +297,7 @@ private func run(
     discoveryThread?.join()
     exchange.stop()
     auditFile?.stop()
-    _ = folder.path  // The folder stays locked until here.
+    _ = folder.path  // Keeps the directory locked until here.
     if let failure { throw failure }
     return search.hasFoundCluster && !environment.isStopping ? nil : .stopped
 }

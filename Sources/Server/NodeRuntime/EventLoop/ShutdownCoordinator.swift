@@ -6,19 +6,20 @@ import Primitives
 import Replication
 import Watches
 
-/// How far a node is that was told to stop.
+/// The progress of a graceful shutdown.
 struct Drain {
     let began: Instant
-    /// When those are left whose connections have not ended by themselves.
+    /// When the node stops waiting for connections to close by themselves.
     var leavesAt = Instant.never
-    /// When nobody can be on the way any more.
+    /// When the process exits, after any connection handshakes in flight have completed.
     var endsAt = Instant.never
 
-    /// How long a leader tries to hand over; from then on a second signal ends the process at once.
+    /// How long a leader tries to transfer leadership. After this time a second signal ends the process
+    /// immediately.
     static let handover = Instant.Span.seconds(2)
-    /// When what is under way is answered without an outcome. Supervisors often kill after ten seconds.
+    /// When requests still in flight are failed. Supervisors often kill a process after ten seconds.
     static let patience = Instant.Span.seconds(8)
-    /// How long connections may take to end.
+    /// How long connections may take to close.
     static let farewell = Instant.Span.seconds(1)
     /// How long the handshake of a connection may take.
     static let handshake = Instant.Span.milliseconds(100)
@@ -62,10 +63,10 @@ final class ShutdownCoordinator: LoopComponent {
     /// Handles SIGTERM and SIGINT.
     func requestStop() {
         if let drain {
-            // Impatience ends the process, but not the same wish told twice, by a terminal and by a
-            // parent.
+            // A second signal ends the process, unless it is just a duplicate of the first, sent by both a
+            // terminal and a parent process.
             if now >= drain.began + Drain.handover {
-                environment.failure = "stopped at once by another signal"
+                environment.failure = "stopped immediately by a second signal"
             }
             return
         }
@@ -83,18 +84,18 @@ final class ShutdownCoordinator: LoopComponent {
         guard environment.isDraining else {
             let mayLeave = core.node.replica.raft.role != .leader || roster.members.count == 1
             if mayLeave || now >= drain.began + Drain.handover {
-                // From now on clients are refused.
+                // From now on clients are rejected.
                 environment.runState = .draining
                 hostedReplica.endLongRequests()
             }
             return
         }
-        // What was under way may have begun to wait, or to hold something.
+        // Requests in flight may have started to wait or to hold a resource.
         hostedReplica.settleWhileDraining()
         let isLate = now >= drain.began + Drain.patience
         if isLate { failPendingRequests() }
         if drain.leavesAt == .never {
-            // Until then peers must get through: they bring what requests wait for.
+            // Peers must stay connected until then, because the requests depend on their messages.
             let isDone =
                 hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty
             guard isLate || isDone else { return }
@@ -107,7 +108,8 @@ final class ShutdownCoordinator: LoopComponent {
         }
     }
 
-    /// Answers what is still under way: a client that is told nothing can't know whom to ask what.
+    /// Fails the requests that are still in flight, so that their clients know whether they can retry
+    /// elsewhere.
     private func failPendingRequests() {
         for request in core.pending.removeAll() {
             switch request {

@@ -6,14 +6,14 @@ import Replication
 import Store
 import WAL
 
-/// A data folder that was opened, and who belongs to its cluster.
+/// An opened data directory and the members of its cluster.
 struct Opened<D: Disk>: ~Copyable {
     var restored: Restored<D>
     let roster: Roster
 }
 
-/// Opens the data folder as the configuration says. The list of members that the configuration has is that of
-/// the cluster's first start: once the state knows the members, that counts.
+/// Opens the configured data directory. The configured members apply only to the first start; afterwards the
+/// replicated member list takes precedence.
 func open<D: Disk>(
     _ configuration: NodeConfiguration, disk: D, seed: UInt64, now: Instant
 ) throws(StartError) -> Opened<D> {
@@ -29,7 +29,7 @@ func open<D: Disk>(
         dataDirectory: configuration.dataDirectory, nodeName: configuration.name,
         cluster: owner?.cluster ?? listed.cluster, voters: isListed ? listed.members.map(\.id) : [],
         options: options)
-    // Who is alone founds a cluster by starting.
+    // A single node bootstraps its cluster just by starting.
     settings.newDisk = listed.members.count > 1 || owner != nil ? Entropy.seed() : nil
     settings.replicaLimits.pendingBytes = configuration.memory.share(of: settings.replicaLimits.pendingBytes)
     settings.replicaLimits.entryCacheBytes = configuration.memory.share(of: Replica.Limits().entryCacheBytes)
@@ -44,22 +44,23 @@ func open<D: Disk>(
             return Opened(restored: restored, roster: listed)
         }
         let others = listed.peers.filter { agreed.member(named: $0.name) != nil }
-        // A list that names no present or former member was meant for another directory. The state remembers
-        // only the last members that left.
+        // A list that names no current or former member was meant for another directory. The state keeps only
+        // the most recently removed members.
         let mayBeOurs =
             isListed || listed.peers.isEmpty || agreed.all.last?.id.rawValue != UInt64(agreed.all.count)
             || listed.peers.contains { peer in agreed.all.contains { $0.name == peer.name } }
         guard mayBeOurs, !restored.replica.raft.configuration.voters.isEmpty else {
             try restored.folder.verify(
                 cluster: listed.cluster, node: listed.own, nodeName: configuration.name)
-            throw StartError.failure("the data folder \(configuration.dataDirectory) does not say who votes")
+            throw StartError.failure(
+                "the data directory \(configuration.dataDirectory) does not record the voters")
         }
         if listed.members.count > 1,
             others.count < listed.peers.count || agreed.staying.count > others.count + 1
         {
             let names = agreed.staying.map(\.name).joined(separator: ", ")
             restored.notes.append(
-                "the members are \(names) by now: --cluster was for the first start, and is passed over")
+                "the members are now \(names): --cluster applies only to the first start, and is ignored")
         }
         return Opened(
             restored: restored,

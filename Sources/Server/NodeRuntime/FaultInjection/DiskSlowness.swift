@@ -2,14 +2,13 @@ import Platform
 import Primitives
 import Synchronization
 
-/// How much longer whatever is written to the log takes, on purpose. The node says it, and the disk's thread
-/// does it.
+/// The injected delay of each log write. The node loop sets it, and the disk thread applies it.
 final class DiskSlowness: Sendable {
     private let nanoseconds = Atomic<Int64>(0)
 
-    /// From the next write on.
+    /// Sets the delay, starting with the next write.
     func set(_ delay: Instant.Span) { nanoseconds.store(delay.nanoseconds, ordering: .relaxed) }
 
-    /// Waits for as long as a write is to take longer.
+    /// Sleeps for the current delay.
     func wait() { CurrentThread.sleep(for: Instant.Span(nanoseconds: nanoseconds.load(ordering: .relaxed))) }
 }

@@ -1,52 +1,51 @@
-// What a node needs to keep in mind about faults.
+// A node's fault injection state.
 import API
 import FaultInjection
 import Primitives
 import Telemetry
 import Wire
 
-/// The faults of a node, what they hold up, and who is still to be told of a change.
+/// A node's injected faults, the transfers that they delay, and the changes being propagated to peers.
 final class FaultControl {
-    /// A transfer that arrives later.
+    /// A delayed transfer.
     enum Held: Sendable {
-        /// A batch on its way out.
+        /// An outbound batch.
         case batch(Envelope)
-        /// A part of a snapshot on its way in.
+        /// An inbound snapshot chunk.
         case part(id: UInt64, offset: UInt64, bytes: [UInt8], isLast: Bool)
     }
 
-    /// A change that other nodes are being told of, and that its client waits for.
+    /// A change that is being sent to the peers while its client waits.
     struct Change {
         var handle: RequestHandle
         var plan: FaultPlan
         var action: FaultOrder.Action
         var status: FaultStatus
-        /// The peers that have not answered, by the numbers of the batches.
+        /// The peers that have not responded, by batch number.
         var open: [UInt64: NodeID] = [:]
     }
 
-    /// Changes that may be under way.
+    /// The maximum number of changes in progress.
     static let mostChanges = 64
-    /// Batches from here on carry orders about faults: links never count so far.
+    /// Batch numbers from here on carry fault commands. Ordinary batches never get this high.
     static let firstBatch: UInt64 = 1 << 63
 
     var table = FaultTable()
     var held = DelayLine<Held>()
-    /// The snapshot that is being fetched, and from where.
+    /// The snapshot being fetched, and its source.
     var fetch: (id: UInt64, source: NodeID)?
     var changes: [UInt64: Change] = [:]
-    /// What the disk's thread is told.
+    /// Shared with the disk thread.
     let slowness = DiskSlowness()
-    /// For how long the node is to stand still, once this turn is over.
+    /// How long the node pauses at the end of this turn.
     var pause: Instant.Span?
     private var lastBatch = firstBatch
     private var lastFault = 0
     private var lastChange: UInt64 = 0
 
-    /// Nothing is wrong yet.
     init() {}
 
-    /// When something is to be done.
+    /// When the next fault expires or the next delayed transfer is due.
     var deadline: Instant { min(table.deadline, held.deadline) }
 
     func nextBatch() -> UInt64 {
@@ -54,7 +53,7 @@ final class FaultControl {
         return lastBatch
     }
 
-    /// An id that no other node gives.
+    /// Returns a fault ID that is unique in the cluster.
     func nextID(_ node: String) -> String {
         lastFault += 1
         return "\(node)-\(lastFault)"
@@ -66,19 +65,20 @@ final class FaultControl {
         return lastChange
     }
 
-    /// The change that a batch is about.
+    /// Returns the change to which a batch belongs.
     func change(of batch: UInt64) -> UInt64? { changes.first { $0.value.open[batch] != nil }?.key }
 }
 
-/// The series of faults.
+/// The fault injection metrics.
 struct FaultMetrics {
     private let active: Metrics.Gauge
     private let hits: [Metrics.Counter]
 
     init(_ metrics: inout Metrics) {
-        active = metrics.gauge("parley_faults_active", help: "Faults that act on purpose.")
+        active = metrics.gauge("parley_faults_active", help: "Injected faults that are active.")
         let family = metrics.family(
-            "parley_fault_hits_total", .counter, help: "Messages that faults did something to, by what.",
+            "parley_fault_hits_total", .counter,
+            help: "Messages affected by injected faults, by kind of effect.",
             labels: ["kind"])
         var hits: [Metrics.Counter] = []
         for (kind, _) in FaultHits().byKind { hits.append(metrics.counter(in: family, [kind])) }
@@ -98,7 +98,7 @@ extension Roster {
     private func name(_ node: NodeID?) -> String { node.map { name($0) } ?? "*" }
     private func names(_ nodes: [NodeID]) -> [String] { nodes.map { name($0) } }
 
-    /// A fault in few words, for the log.
+    /// Returns a short description of a fault for the log.
     func words(_ kind: Fault.Kind) -> String {
         func list(_ nodes: [NodeID]) -> String { names(nodes).joined(separator: ",") }
         switch kind {
@@ -114,7 +114,7 @@ extension Roster {
         }
     }
 
-    /// A fault as it is shown.
+    /// Returns a fault's API representation.
     func view(_ kind: Fault.Kind) -> FaultStatus.Item.Kind {
         switch kind {
         case .link(let from, let to, let effect): .link(from: name(from), to: name(to), effect)

@@ -53,7 +53,7 @@ final class FaultEndpoint: EnvironmentAccess {
         guard let control = faultControl else {
             return responder.reject(
                 handle, .featureDisabled, plan.traits,
-                detail: "faults were not enabled: start the nodes with --enable-faults")
+                detail: "fault injection is not enabled: start the nodes with --enable-faults")
         }
         let action: FaultOrder.Action
         switch resolve(plan.action) {
@@ -73,10 +73,10 @@ final class FaultEndpoint: EnvironmentAccess {
         }
         guard control.changes.count < FaultControl.mostChanges else {
             return responder.reject(
-                handle, .overloaded, plan.traits, detail: "too many changes are under way")
+                handle, .overloaded, plan.traits, detail: "too many fault changes are in progress")
         }
         var status = FaultStatus(items: [], total: control.table.total)
-        // A node that is to stand still does so when it has told the others and its client.
+        // A node that is to be paused first notifies its peers and responds to its client.
         if !action.pauses(roster.own) {
             guard let done = injector?.apply(action) else {
                 return responder.reject(handle, .tooManyFaults, plan.traits)
@@ -91,7 +91,7 @@ final class FaultEndpoint: EnvironmentAccess {
 
     private enum Resolved { case list, order(FaultOrder.Action), unknownMember(String) }
 
-    /// Puts numbers in the place of names.
+    /// Replaces member names with node IDs.
     private func resolve(_ action: FaultPlan.Action) -> Resolved {
         let roster = roster
         var unknownMember: String?
@@ -129,13 +129,13 @@ final class FaultEndpoint: EnvironmentAccess {
         }
         if let unknownMember { return .unknownMember(unknownMember) }
         var id: String?
-        // A link has one fault of its own: a new one takes the place of the old.
+        // A link has at most one fault, so a new one replaces the old.
         if case .link(let from, let to, _) = kind { id = faultControl?.table.fault(from: from, to: to)?.id }
         let own = configuration.name
         return .order(.set(id: id ?? faultControl?.nextID(own) ?? own, kind, ttl: span))
     }
 
-    /// Tells all peers of a change, over a way that no fault concerns.
+    /// Sends a change to all peers, bypassing the injected faults.
     private func sendToPeers(_ change: FaultControl.Change) {
         var change = change
         for peer in roster.peers {
@@ -153,7 +153,7 @@ final class FaultEndpoint: EnvironmentAccess {
         finish(number)
     }
 
-    /// A peer has answered an order, or has not.
+    /// Records a peer's response to a fault command, or its failure to respond.
     private func recordReply(_ batch: UInt64, status: Int?) {
         guard let number = faultControl?.change(of: batch), var change = faultControl?.changes[number],
             let peer = change.open.removeValue(forKey: batch)
@@ -168,7 +168,7 @@ final class FaultEndpoint: EnvironmentAccess {
         finish(number)
     }
 
-    /// Answers the client once all peers are through with a change.
+    /// Responds to the client once every peer has responded or failed.
     private func finish(_ number: UInt64) {
         guard var change = faultControl?.changes[number], change.open.isEmpty else { return }
         faultControl?.changes[number] = nil
@@ -193,27 +193,29 @@ final class FaultEndpoint: EnvironmentAccess {
                 fault: change.plan, status: change.status, context: core.responseContext()))
     }
 
-    /// An order of a peer.
+    /// Handles a fault command from a peer.
     func applyPeerOrder(_ request: Request, on handle: RequestHandle) {
         guard faultControl != nil else {
-            return responder.rejectPeer(handle, .featureDisabled, "faults were not enabled on this node")
+            return responder.rejectPeer(
+                handle, .featureDisabled, "fault injection is not enabled on this node")
         }
         let order: FaultOrder
         do throws(ByteReaderError) {
             order = try FaultOrder(decoding: request.body)
-        } catch { return responder.rejectPeer(handle, .badRequest, "the body is no order about faults") }
+        } catch { return responder.rejectPeer(handle, .badRequest, "the body is not a valid fault command") }
         guard order.cluster == roster.cluster, order.to == roster.own, roster.member(order.from) != nil else {
-            return responder.rejectPeer(handle, .misdirectedHost, "the order is not meant for this node")
+            return responder.rejectPeer(handle, .misdirectedHost, "the fault command is for another node")
         }
         guard injector?.apply(order.action) != nil else {
-            return responder.rejectPeer(handle, .tooManyFaults, "the fault was not taken")
+            return responder.rejectPeer(
+                handle, .tooManyFaults, "the fault was rejected: too many faults are active")
         }
         transport.respond(to: handle, Response(status: 200))
     }
 }
 
 extension FaultControl {
-    /// The faults that act.
+    /// Returns the active faults.
     func status(_ roster: Roster, at now: Instant, wall: WallTime) -> FaultStatus {
         let acting = table.faults.filter { $0.fault.expires > now }
         return FaultStatus(
@@ -221,7 +223,7 @@ extension FaultControl {
             total: table.total)
     }
 
-    /// One of them as it is shown.
+    /// Returns a fault's API representation.
     static func item(
         _ fault: Fault, _ hits: FaultHits, _ roster: Roster, at now: Instant, wall: WallTime
     ) -> FaultStatus.Item {
@@ -234,7 +236,7 @@ extension FaultControl {
 }
 
 extension FaultOrder.Action {
-    /// Whether this node is to stand still.
+    /// Whether the action pauses this node.
     fileprivate func pauses(_ own: NodeID) -> Bool {
         if case .set(_, .pause(own), _) = self { true } else { false }
     }

@@ -32,8 +32,8 @@ final class FaultInjector: LoopComponent {
         scheduler.on(.idle) { [self] in pauseIfRequested() }
     }
 
-    /// Whether a batch goes out now. Else it was lost, which its receiver can't know and this node's
-    /// consensus is not told, or it goes out later.
+    /// Returns whether a batch should be sent now. Otherwise it is delayed, or dropped without the receiver
+    /// or this node's consensus being told.
     func allowsSending(_ envelope: Envelope, transmit: (Envelope) -> Void) -> Bool {
         let bytes = envelope.messages.reduce(64) { $0 + $1.encodedSizeHint }
         let verdict = control.table.decide(from: roster.own, to: envelope.to, bytes: bytes, at: now)
@@ -41,7 +41,7 @@ final class FaultInjector: LoopComponent {
         case .pass: return true
         case .drop(let isCut): core.node.lose(envelope.batch, to: envelope.to, isCut: isCut)
         case .deliver(let delay, let copies):
-            // Copies are the same batch once more: its receiver knows it by its number.
+            // A duplicate is the same batch again, which the receiver recognises by its number.
             for _ in 0..<copies {
                 if delay == .zero {
                     transmit(envelope)
@@ -61,17 +61,17 @@ final class FaultInjector: LoopComponent {
         return false
     }
 
-    /// Whether the way from a peer to this node is cut.
+    /// Whether a fault blocks traffic from a peer to this node.
     func isCut(from peer: NodeID) -> Bool { control.table.cuts(peer, roster.own, at: now) }
 
-    /// Whether a batch that came is lost after all: its sender did not know that the way is cut.
+    /// Whether a received batch must be dropped because its sender did not know of the partition.
     func isLost(_ envelope: Envelope) -> Bool {
         guard isCut(from: envelope.from) else { return false }
         control.table.noteCut(envelope.from, roster.own, at: now)
         return true
     }
 
-    /// Whether the question for a snapshot gets to its source. Who asks waits in vain, and gives up in time.
+    /// Whether a snapshot request reaches its source. If it does not, the fetch eventually times out.
     func allowsFetch(_ source: NodeID, in fetch: UInt64) -> Bool {
         control.fetch = (fetch, source)
         if case .drop = control.table.decide(from: roster.own, to: source, bytes: 256, at: now) {
@@ -80,7 +80,7 @@ final class FaultInjector: LoopComponent {
         return true
     }
 
-    /// Whether the node gets to know now what the transport reports.
+    /// Whether a transport report should be delivered to the node now.
     func allowsReceiving(_ event: PeerReport) -> Bool {
         switch event {
 
@@ -96,8 +96,8 @@ final class FaultInjector: LoopComponent {
         }
     }
 
-    /// The same about a part of a snapshot. After a lost one the rest is of no use: the fetch ends, and the
-    /// node finds out by waiting.
+    /// Whether a snapshot chunk should be delivered now. After a lost chunk the rest is useless, so the fetch
+    /// is cancelled and the node times out.
     func allowsReceiving(
         _ id: UInt64, _ offset: UInt64, _ bytes: [UInt8], isLast: Bool, from source: NodeID
     ) -> Bool {
@@ -113,11 +113,11 @@ final class FaultInjector: LoopComponent {
         return false
     }
 
-    /// Ends what has lasted long enough, and carries on what was held up.
+    /// Expires faults and releases the delayed transfers that are due.
     private func runTimers() {
         guard control.deadline <= now else { return }
         for fault in control.table.expire(at: now) {
-            log(fault.id, fault.kind, "has healed by itself")
+            log(fault.id, fault.kind, "has expired")
         }
         updateDiskDelay()
         while let held = control.held.next(at: now) {
@@ -130,28 +130,28 @@ final class FaultInjector: LoopComponent {
         control.slowness.set(control.table.diskDelay(of: roster.own, at: now))
     }
 
-    /// Does nothing for as long as was asked: no timer, no message, no client is looked at.
+    /// Applies an injected pause, during which no timer, message or client is handled.
     private func pauseIfRequested() {
         guard let duration = control.pause else { return }
         control.pause = nil
         CurrentThread.sleep(for: duration)
     }
 
-    /// Makes a change on this node: whether a fault was added, and which have ended. Nil if there are too
-    /// many.
+    /// Applies a change locally, and returns whether a fault was added and which were healed. Returns nil if
+    /// there are too many faults.
     func apply(_ action: FaultOrder.Action) -> (isNew: Bool, healed: [String])? {
         defer { updateDiskDelay() }
         switch action {
         case .heal(let id):
             let healed = control.table.heal(id)
-            for fault in healed { log(fault.id, fault.kind, "was ended") }
+            for fault in healed { log(fault.id, fault.kind, "was healed") }
             return (false, healed.map(\.id))
         case .set(let id, let kind, let ttl):
             let replaced: Fault?
             do throws(FaultError) {
                 replaced = try control.table.set(Fault(id: id, kind: kind, expires: now + ttl), at: now)
             } catch { return nil }
-            log(id, kind, "acts for \(ttl.milliseconds) ms")
+            log(id, kind, "is active for \(ttl.milliseconds) ms")
             if case .pause(roster.own) = kind { control.pause = ttl }
             return (replaced == nil, [])
         }

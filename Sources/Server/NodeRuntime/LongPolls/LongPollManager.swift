@@ -52,34 +52,34 @@ final class LongPollManager: LoopComponent {
         scheduler.onRequestClosed { [self] in if let waiter = waiters.remove($0) { cancel(waiter) } }
     }
 
-    /// Holds an answer back, unless too many are already.
+    /// Defers a response, or rejects the request if too many are waiting.
     func park(
         _ handle: RequestHandle, _ cause: Waiter.Cause, until deadline: Instant, _ traits: RequestTraits
     ) {
-        // The client may have left during a read round.
+        // The client may have disconnected during a read round.
         guard transport.isWaiting(handle) else {
             return cancel(Waiter(handle: handle, cause: cause, deadline: deadline))
         }
         guard !waiters.isFull else {
-            return responder.reject(handle, .overloaded, traits, detail: "too many answers are held back")
+            return responder.reject(handle, .overloaded, traits, detail: "too many requests are waiting")
         }
         guard rateLimits.mayBegin(.waiter, on: handle, traits) else { return }
         tracer.markParked(handle)
-        // Who has vanished must not be given a message.
+        // A message must not be delivered to a dead client.
         if case .message = cause { transport.expectLife(of: handle, within: .seconds(30)) }
         switch cause {
         case .change, .transition, .message, .delivery: transport.beginLongPoll(on: handle)
-        // Ordinary requests that take a while: their timeout bounds them, and their clients may half-close.
+        // These are ordinary slow requests: their timeout bounds them, and their clients may half-close.
         default: break
         }
         waiters.insert(Waiter(handle: handle, cause: cause, deadline: deadline))
     }
 
-    /// Looks at the held answers that something may have happened to.
+    /// Checks the waiting requests that were woken or have timed out.
     func resumeDue() {
         notifier.wakeDeliveryWaiters()
         notifier.wakeInboxReaders()
-        // In its place: to ask this object for the state copies it.
+        // Passed `inout`, because reading the property would copy the state.
         func due(at node: inout Node) -> [(Waiter, isOver: Bool)] {
             waiters.due(in: node.replica.keyspace, at: now)
         }
@@ -87,23 +87,23 @@ final class LongPollManager: LoopComponent {
         for row in waiters.takePostponed(at: now) { onRetry(row) }
     }
 
-    /// A request waits no more, and did not come to its end.
+    /// Cleans up after a request that stopped waiting before it completed.
     func cancel(_ waiter: Waiter) {
         switch waiter.cause {
         case .snapshot(_, let id?): datagrams.links.endCut(id, at: now)
         case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
-        // With a key the client may come back for its place.
+        // With an idempotency key the client may retry and keep its queue position.
         case .end(let request, let plan, _) where plan.once == nil: submitter.abandon(request)
         default: break
         }
     }
 
-    /// How long a client may be silent that is to be given something, or to keep it. It is asked for a sign
-    /// of life often enough that one that is there hardly ever is.
+    /// How long a client that is to receive or keep a resource may be silent. Keep-alive probes are frequent
+    /// enough that a live client rarely reaches this.
     static var maxSilence: Instant.Span { .seconds(7) }
 
-    /// Gives up the connection of a client that waited and has vanished meanwhile, so that what it waited for
-    /// goes to the next one.
+    /// Closes the connection of a waiting client that has gone silent, so that the resource goes to the next
+    /// waiter.
     @discardableResult func dropIfSilent(_ handle: RequestHandle) -> Bool {
         if isPlanted(.grantsToVanished) { return false }
         guard transport.silence(of: handle) > Self.maxSilence else { return false }
@@ -113,7 +113,7 @@ final class LongPollManager: LoopComponent {
         return true
     }
 
-    /// Responds with an error to a request that was taken out of the waiters.
+    /// Responds with an error to a request that was removed from the waiters.
     func fail(_ waiter: Waiter, _ outage: StalenessPolicy.Outage) {
         let handle = waiter.handle
         cancel(waiter)
@@ -128,7 +128,7 @@ final class LongPollManager: LoopComponent {
         }
     }
 
-    /// Answers once it is known what became of a message, or the client's patience is over.
+    /// Responds once the message's outcome is known or the client's wait has timed out.
     func awaitDelivery(of id: RequestID, _ plan: MessagePlan, on handle: RequestHandle) {
         outbox.await(id)
         park(handle, .delivery(plan, id), until: now + (plan.wait ?? .zero), plan.traits)

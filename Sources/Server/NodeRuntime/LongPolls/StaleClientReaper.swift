@@ -63,7 +63,8 @@ final class StaleClientReaper: LoopComponent {
             watches.remove(handle)
             endStream(handle, format, outage)
         }
-        // Events and messages travel without a quorum, but not to a node that is out of the cluster.
+        // Events and messages are delivered without a quorum, but not to a node that is removed or out of
+        // service.
         let kinds: [StreamTopic.Kind] = staleness.permanentOutage == nil ? [.seat] : [.seat, .events, .inbox]
         for (handle, format) in streams.all(of: kinds) {
             guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)) else { continue }

@@ -1,10 +1,10 @@
 import Primitives
 
-/// Decides how long a node without contact to a leader keeps its waiting clients.
+/// Decides how long a node without contact to a leader keeps serving its waiting clients.
 struct StalenessLimits {
-    /// The lag that an ordinary election stays below. No client is sent away before it.
+    /// An ordinary election takes less than this lag. No client is disconnected before it.
     let minimum: Instant.Span
-    /// The lag after which every client is sent away.
+    /// The lag after which every client is disconnected.
     let maximum: Instant.Span
     /// The `max_lag` of the latest stream on each connection slot.
     private var maxLags: [UInt32: Instant.Span] = [:]
@@ -15,14 +15,14 @@ struct StalenessLimits {
 
     init(electionTimeout: Instant.Span) { (minimum, maximum) = (electionTimeout * 4, electionTimeout * 10) }
 
-    /// Records the `max_lag` of a stream that begins.
+    /// Records the `max_lag` of a new stream.
     mutating func set(maxLag: Instant.Span?, on handle: RequestHandle) {
         maxLags[handle.slot] = maxLag
     }
 
     func maxLag(on handle: RequestHandle) -> Instant.Span? { maxLags[handle.slot] }
 
-    /// Whether a client with this `max_lag` has to go to another node.
+    /// Whether a client with this `max_lag` must fail over to another node.
     func isExceeded(by lag: Instant.Span, maxLag: Instant.Span?) -> Bool {
         lag >= min(maximum, max(minimum, maxLag ?? maximum))
     }
@@ -30,6 +30,6 @@ struct StalenessLimits {
     /// When the clients must be checked, given when the node was last known to be current.
     func deadline(currentAsOf: Instant) -> Instant { max(currentAsOf + minimum, nextCheck) }
 
-    /// The clients were checked.
+    /// Schedules the next check.
     mutating func didCheck(at now: Instant) { nextCheck = now + Self.interval }
 }

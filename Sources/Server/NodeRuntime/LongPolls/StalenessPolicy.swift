@@ -46,12 +46,12 @@ final class StalenessPolicy: EnvironmentAccess {
         return read(&core.node) ?? environment.startedAt
     }
 
-    /// The time for bookmarks: changes after it may be unknown here.
+    /// The timestamp for bookmarks. This node may not know of changes after it.
     var bookmarkTime: WallTime {
         WallTime(milliseconds: wall.milliseconds - max(0, (now - currentAsOf).milliseconds))
     }
 
-    /// Returns why a client with this `max_lag` cannot go on waiting here, or nil if it can.
+    /// Returns why a client with this `max_lag` cannot keep waiting here, or nil if it can.
     func outage(maxLag: Instant.Span?) -> Outage? {
         if let permanentOutage = permanentOutage { return permanentOutage }
         let lag = now - currentAsOf

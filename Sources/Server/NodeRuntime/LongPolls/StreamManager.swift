@@ -36,7 +36,7 @@ final class StreamManager: LoopComponent {
         scheduler.onRequestClosed { [self] in streams.remove($0) }
     }
 
-    /// Begins a stream; its first lines come at the end of the turn.
+    /// Starts a stream. Its first lines are sent at the end of the turn.
     func begin(
         _ source: any StreamSource, _ head: consuming HTTP.Response, limit: Int?, wait: Instant.Span?,
         _ traits: RequestTraits, on handle: RequestHandle
@@ -46,7 +46,8 @@ final class StreamManager: LoopComponent {
         streams.add(handle, source, format: format, most: limit, wait: wait, at: now)
     }
 
-    /// Sends the head of a stream. False if that is all: the client is refused, or gone, or wanted no more.
+    /// Sends a stream's response head. Returns false if no body follows, because the client was rejected, has
+    /// disconnected, or sent a HEAD request.
     func sendHead(
         _ handle: RequestHandle, _ head: consuming HTTP.Response, _ traits: RequestTraits, isFull: Bool
     ) -> Bool {
@@ -67,7 +68,7 @@ final class StreamManager: LoopComponent {
         return true
     }
 
-    /// Tells the streams what they do not know yet.
+    /// Sends new data to the streams that are due.
     private func sendDue() {
         if datagrams.events.takeNews() { streams.stir(.events) }
         notifier.wakeInboxReaders()

@@ -1,20 +1,20 @@
-// Streams that are told what is new: events, steps of algorithms, messages in an inbox, how a lock stands.
-// One table looks after all: who does not read, who has had enough, who must hear that the node lives.
+// Streams of events, transitions, audit records, inbox messages and lock states. One table handles
+// backpressure, limits and heartbeats for all of them.
 import Primitives
 import Store
 import WatchProtocol
 
-/// What a stream tells, and how far it is with that. An object of the stream's, and of nobody else.
+/// Produces a stream's data and tracks its position. Only its stream owns it.
 protocol StreamSource: AnyObject {
-    /// What makes the stream be looked at.
+    /// The topic whose notifications wake the stream.
     var topic: StreamTopic { get }
-    /// What is new, at most so much of what the stream counts.
+    /// Returns the new data, at most `limit` items.
     func next(most: Int) -> StreamPiece
-    /// The last piece has gone out.
+    /// Called after the last chunk was written to the connection.
     func wasTold()
-    /// What is told when there was nothing new for long.
+    /// Returns the bytes to send when the stream has been idle for long.
     func signOfLife() -> [UInt8]
-    /// What is told at the end, unless the stream had as much as it wanted.
+    /// Returns the bytes to send at the end, unless the stream ends by reaching its item limit.
     func farewell(isStopping: Bool) -> [UInt8]
 }
 
@@ -23,7 +23,7 @@ extension StreamSource {
     func farewell(isStopping: Bool) -> [UInt8] { [] }
 }
 
-/// Something of which streams are told.
+/// A subject to which streams subscribe.
 enum StreamTopic: Hashable {
     case events, transitions, audit
     case inbox(String)
@@ -43,43 +43,43 @@ enum StreamTopic: Hashable {
     }
 }
 
-/// Something new for a stream.
+/// New data for a stream.
 struct StreamPiece {
     var lines: [UInt8] = []
-    /// How much it is of what the stream counts.
+    /// The number of items in `lines`.
     var count = 0
-    /// Whether there is more already.
+    /// Whether more data is already available.
     var isBehind = false
-    /// Whether nothing can follow.
+    /// Whether this chunk ends the stream.
     var isLast = false
 }
 
-/// All such streams. Nothing is queued for them: each only knows how far it is.
+/// All open streams. No data is queued for them; each only tracks its position.
 final class Streams {
-    /// More are refused.
+    /// The maximum number of streams. Further ones are rejected.
     static let limit = 10_000
-    /// A stream with so many bytes unsent gets no more for now.
+    /// A stream is paused while this many bytes are queued for its client.
     static let unsent = 64 << 10
-    /// A stream is told something at least as often.
+    /// The maximum time between writes to a stream.
     static let silence = Instant.Span.milliseconds(9_500)
-    /// How much longer than it wanted a stream is told what was there when its time was over.
+    /// How long past its deadline a stream may continue in order to send its backlog.
     static let overtime = Instant.Span.seconds(10)
-    /// A stream that could not be written to is looked at again after so long.
+    /// The delay before a blocked stream is tried again.
     static let pause = Instant.Span.milliseconds(50)
 
     private struct Stream {
         let source: any StreamSource
         let format: WatchFormat
-        /// How much it may still be told.
+        /// The number of items that may still be sent.
         var left: Int
         let until: Instant
-        /// When it was told something last.
+        /// The time of the last write.
         var told: Instant
-        /// The time of its entry in the agenda that counts.
+        /// The time of the stream's current timer. Its other entries in the heap are stale.
         var due: Instant
     }
 
-    /// What a stream is to be told.
+    /// The data to write to a stream.
     struct Step {
         let source: any StreamSource
         var lines: [UInt8]
@@ -92,18 +92,18 @@ final class Streams {
     private var byTopic: [StreamTopic: Set<RequestHandle>] = [:]
     private var stirred: Set<StreamTopic> = []
     private var agenda = Agenda<RequestHandle>()
-    /// How often a stream had no room, by what it is about.
+    /// How often a stream was skipped because its client was not reading, by topic kind.
     private(set) var passedOver: [StreamTopic.Kind: UInt64] = [:]
 
     var isFull: Bool { streams.count >= Self.limit }
     var count: Int { streams.count }
-    /// How many entries stand for them, outdated ones included.
+    /// The number of timer entries, including stale ones.
     var entryCount: Int { agenda.count }
 
-    /// When one of them must be looked at; ``Instant/zero``: now.
+    /// When the next stream is due; ``Instant/zero`` means now.
     var deadline: Instant { stirred.isEmpty ? agenda.first?.at ?? .never : .zero }
 
-    /// How many streams are about this.
+    /// Returns the number of streams of this kind.
     func count(of kind: StreamTopic.Kind) -> Int {
         byTopic.reduce(0) { $1.key.kind == kind ? $0 + $1.value.count : $0 }
     }
@@ -119,7 +119,7 @@ final class Streams {
     /// The format of the stream on this connection, if there is one.
     func format(of handle: RequestHandle) -> WatchFormat? { streams[handle]?.format }
 
-    /// Begins a stream, which is told what there is as soon as it is looked at.
+    /// Adds a stream, which is due immediately.
     func add(
         _ handle: RequestHandle, _ source: any StreamSource, format: WatchFormat = .lines,
         most: Int? = nil, wait: Instant.Span? = nil, at now: Instant
@@ -131,7 +131,7 @@ final class Streams {
         agenda.insert(handle, at: now)
     }
 
-    /// The stream has ended, or its connection broke.
+    /// Removes a stream that has ended or lost its connection.
     func remove(_ handle: RequestHandle) {
         guard !streams.isEmpty, let topic = streams.removeValue(forKey: handle)?.source.topic else {
             return
@@ -141,15 +141,15 @@ final class Streams {
         if streams.isEmpty { agenda = Agenda() }
     }
 
-    /// There is something new.
+    /// Wakes the streams of a topic.
     func stir(_ topic: StreamTopic) {
         if !byTopic.isEmpty, byTopic[topic] != nil { stirred.insert(topic) }
     }
 
-    /// There may be something new for everybody.
+    /// Wakes all streams.
     func stirAll() { stirred.formUnion(byTopic.keys) }
 
-    /// The streams to be looked at now.
+    /// Removes and returns the streams that are due.
     func takeDue(at now: Instant) -> Set<RequestHandle> {
         var due: Set<RequestHandle> = []
         for topic in stirred { due.formUnion(byTopic[topic] ?? []) }
@@ -161,7 +161,7 @@ final class Streams {
         return due
     }
 
-    /// What a stream is to be told now; nil if there is nothing, or it does not take it.
+    /// Returns the data to write to a stream now; nil if there is none or the connection can't accept it.
     func step(_ handle: RequestHandle, canTake: Bool, isStopping: Bool, at now: Instant) -> Step? {
         guard canTake || isStopping else {
             if let kind = streams[handle]?.source.topic.kind { passedOver[kind, default: 0] += 1 }
@@ -169,11 +169,11 @@ final class Streams {
             return nil
         }
         let piece = streams[handle].map { $0.source.next(most: $0.left) }
-        // The source may have found the client gone.
+        // The source may have closed the connection of a dead client.
         guard var stream = streams[handle], let piece else { return nil }
         stream.left -= piece.count
         var step = Step(source: stream.source, lines: piece.lines, isOver: piece.isLast || stream.left <= 0)
-        // What was there when its time was over is told first.
+        // Send the backlog before ending a stream at its deadline.
         let hasTime = piece.isBehind && now < stream.until + Self.overtime
         if !step.isOver, isStopping || stream.until <= now && !hasTime {
             step.isOver = true

@@ -1,35 +1,35 @@
-// Requests whose answers are held back until something happens: a key changes, a message comes, another node
-// leads, a lock is free. Each ends at its deadline at the latest.
+// Requests whose responses wait for an event, such as a key change, a message, a new leader or a released
+// lock. Each ends by its deadline at the latest.
 import API
 import Links
 import Primitives
 import Store
 import Watches
 
-/// A request whose answer is held back.
+/// A request whose response is deferred.
 struct Waiter {
-    /// What it waits for.
+    /// The condition that the request waits for.
     enum Cause {
         /// A long poll: a key or a range must change.
         case change(ReadPlan)
-        /// A read that wants at least this revision.
+        /// A read that requires at least this revision.
         case revision(Revision, ReadPlan)
-        /// Another role transition than those that were known.
+        /// A role transition after the last known one.
         case transition(LocalPlan, known: UInt64)
         /// A message in an inbox.
         case message(LocalPlan)
-        /// A global snapshot, once it has begun.
+        /// A global snapshot. The ID is nil until it has started.
         case snapshot(LocalPlan, CutID?)
-        /// What became of a message that this node sent.
+        /// The delivery outcome of a message that this node sent.
         case delivery(MessagePlan, RequestID)
-        /// A backup with everything up to an entry.
+        /// A backup that includes this log entry.
         case backup(BackupQuery, LocalPlan, holding: LogIndex)
-        /// Another leader that has committed.
+        /// A new leader that has committed an entry.
         case transfer(TransferPlan, from: String, term: Term)
-        /// The end of a request that was applied and waits in the replicated state, for a lock or at a
-        /// barrier: its own, or the one that it repeats with its idempotency key.
+        /// The completion of an applied request that is queued for a lock or at a barrier: the client's own,
+        /// or the original with the same idempotency key.
         case end(of: RequestID, WritePlan, isRepeat: Bool)
-        /// Its turn to be tried again: it came back with nothing, and this row may give something.
+        /// A retry: the request had an empty result, and a change of this row may give it one.
         case turn(at: RowKey, WritePlan)
     }
 
@@ -38,9 +38,9 @@ struct Waiter {
     var deadline: Instant
 }
 
-/// All held answers, found by what they wait for. For each thing they stand in the order of coming.
+/// All waiting requests, indexed by the event that they wait for, in arrival order.
 final class Waiters {
-    /// How many answers may be held; more are refused.
+    /// The maximum number of waiting requests. Further ones are rejected.
     static let limit = 20_000
 
     /// The event that wakes a waiter.
@@ -54,7 +54,7 @@ final class Waiters {
         case inbox(String)
         case delivery(RequestID)
         case transition
-        /// ``Waiters/isStirred``, or any change. Only for the few requests of administrators.
+        /// ``Waiters/needsRecheck``, or any change. Used only for the few administrative requests.
         case stir
         case end(RequestID)
         case row(RowKey)
@@ -63,30 +63,30 @@ final class Waiters {
     private var byID: [UInt64: Waiter] = [:]
     private var byHandle: [RequestHandle: UInt64] = [:]
     private var bySign: [Sign: [UInt64]] = [:]
-    /// The ranges among the keys of `bySign`.
+    /// The ranges among the keys of `byTrigger`.
     private var ranges = IntervalTree()
     private var lowestAwaitedRevision: Revision?
     /// Waiters that were woken since the last turn.
     private var woken: [UInt64] = []
-    /// An entry counts only if its waiter is still there.
+    /// The waiters' deadlines. An entry is stale if its waiter is gone.
     private var ends = Agenda<UInt64>()
     private var lastID: UInt64 = 0
-    /// Up to which revision the key waiters were looked at.
+    /// The revision up to which the key waiters have been checked.
     private var settledRevision = Revision.zero
     /// The applied term at that time. A new leader's first entry changes it, and not the revision.
     private var settledTerm = Term.zero
     private var endsAll = false
-    /// Until when those wait that are being tried just now.
+    /// The deadlines of the requests whose retry is in flight.
     private var trying: [RequestHandle: Instant] = [:]
-    /// Rows of which somebody could not be tried, and when the next one is.
+    /// The rows whose last retry was rejected, and when to retry next.
     private var postponed: [RowKey: Instant] = [:]
 
-    /// Something happened that a snapshot, a backup or a transfer of leadership may wait for.
+    /// Set after an event that a snapshot, a backup or a leadership transfer may be waiting for.
     var isStirred = false
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
     var count: Int { byID.count }
-    /// When somebody's time is over, or a turn comes that was put off.
+    /// When the next waiter times out or the next postponed retry is due.
     var deadline: Instant {
         woken.isEmpty ? min(ends.first?.at ?? .never, postponed.values.min() ?? .never) : .zero
     }
@@ -106,7 +106,7 @@ final class Waiters {
         }
         guard waiter.deadline < .never else { return }
         ends.insert(lastID, at: waiter.deadline)
-        // Who is looked at often leaves an entry behind each time.
+        // Each reinsertion leaves a stale entry, so rebuild the heap when they dominate.
         if ends.count > 64 + 2 * byID.count {
             ends = Agenda()
             for (id, waiter) in byID where waiter.deadline < .never { ends.insert(id, at: waiter.deadline) }
@@ -120,7 +120,7 @@ final class Waiters {
     /// Whether any request waits for this event.
     func has(_ sign: Sign) -> Bool { bySign[sign] != nil }
 
-    /// Lets the requests that wait for this event be checked at the end of the turn.
+    /// Marks the requests that wait for this event to be checked at the end of the turn.
     func wake(_ sign: Sign) {
         guard !byID.isEmpty, let ids = removeList(sign) else { return }
         woken += ids
@@ -175,7 +175,7 @@ final class Waiters {
         return waiter
     }
 
-    /// By halves, since ids only grow.
+    /// Binary search: the IDs are in ascending order.
     private static func place(of id: UInt64, in ids: [UInt64]) -> Int? {
         var (low, high) = (0, ids.count)
         while low < high {
@@ -185,16 +185,16 @@ final class Waiters {
         return low < ids.count && ids[low] == id ? low : nil
     }
 
-    /// Every waiter is to be answered as if its time were over: the node stops.
+    /// Makes every waiter time out, for shutdown.
     func endAll() { endsAll = true }
 
-    /// The waiters to be looked at in this turn, each with whether its time is over. They are taken out; who
-    /// still has to wait is put in again.
+    /// Removes and returns the waiters to check in this turn, each with whether it has timed out. The caller
+    /// reinserts those that must keep waiting.
     ///
-    /// To be called in every turn, also when nobody waits: else the first who does pays for all changes
-    /// since.
+    /// Must be called in every turn, even without waiters; otherwise the next waiter pays for scanning all
+    /// changes since the last call.
     func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
-        // What has changed can't be gone through before it is in history.
+        // Changes can't be scanned until they are in the history.
         let revision = keyspace.isHistoryComplete ? keyspace.revision : settledRevision
         defer {
             settledRevision = revision
@@ -233,7 +233,8 @@ final class Waiters {
         }
     }
 
-    /// Wakes the polls of the keys that have changed since the last turn, and of the ranges around them.
+    /// Wakes the long polls of the keys that have changed since the last turn, and of the ranges that contain
+    /// them.
     private func wakeForChanges(in keyspace: Keyspace) {
         let complete = keyspace.changes(since: settledRevision) { change in
             let key = change.key
@@ -250,39 +251,38 @@ final class Waiters {
 // MARK: - Requests that wait in the replicated state
 
 extension Waiters {
-    /// The requests whose ends are waited for, in a fixed order.
+    /// The queued requests that have waiters, in a deterministic order.
     var requests: [RequestID] {
         bySign.keys.compactMap { if case .end(let request) = $0 { request } else { nil } }
             .sorted { ($0.high, $0.low) < ($1.high, $1.low) }
     }
 
-    /// Takes out everybody who waits for the end of a request.
+    /// Removes and returns all waiters for a request's completion.
     func take(endOf request: RequestID) -> [Waiter] {
         (bySign.removeValue(forKey: .end(request)) ?? []).compactMap { take($0) }
     }
 }
 
-// MARK: - Requests that are tried again
+// MARK: - Requests that are retried
 
 extension Waiters {
-    /// The rows for which somebody waits to be tried again, in a fixed order.
+    /// The rows for which requests wait to be retried, in a deterministic order.
     var rows: [RowKey] {
         bySign.keys.compactMap { if case .row(let row) = $0 { row } else { nil } }
             .sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
     }
 
-    /// Until when a request that has just come back with nothing may wait, which began at `start`.
+    /// Returns the deadline of a request that started at `start` and has just had an empty result.
     func waitEnd(of handle: RequestHandle, _ plan: RepeatPlan, since start: Instant) -> Instant {
         trying.removeValue(forKey: handle) ?? start + plan.wait
     }
 
-    /// The request of this connection has come to an end; whether it was one that was tried again.
+    /// Ends the request on this connection, and returns whether it was a retry.
     @discardableResult func finishTry(_ handle: RequestHandle) -> Bool {
         !trying.isEmpty && trying.removeValue(forKey: handle) != nil
     }
 
-    /// Takes out the one that has waited longest for a row, of those for whom there may be something now, to
-    /// be tried again.
+    /// Removes and returns, for a retry, the oldest waiter on a row whose plan satisfies the predicate.
     func takeOldest(
         at row: RowKey, where suits: (WritePlan) -> Bool = { _ in true }
     ) -> (handle: RequestHandle, plan: WritePlan)? {
@@ -294,12 +294,12 @@ extension Waiters {
         return (waiter.handle, plan)
     }
 
-    /// The next one for a row is tried at `instant`.
+    /// Postpones the next retry for a row until `instant`.
     func postpone(_ row: RowKey, to instant: Instant) {
         if bySign[.row(row)] != nil { postponed[row] = instant }
     }
 
-    /// The rows for which the next one is to be tried now, in a fixed order.
+    /// Removes and returns the rows whose postponed retry is due, in a deterministic order.
     func takePostponed(at now: Instant) -> [RowKey] {
         guard !postponed.isEmpty else { return [] }
         let due = postponed.filter { $0.value <= now }.map(\.key)

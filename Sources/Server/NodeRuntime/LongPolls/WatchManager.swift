@@ -17,7 +17,7 @@ final class WatchManager: LoopComponent {
     private let permissions: PermissionChecker
     private let staleness: StalenessPolicy
     private let streamer: StreamManager
-    /// Streams of changes.
+    /// The open key watches.
     private(set) var table: WatchTable
     private var effects: [WatchEffect] = []
 
@@ -46,7 +46,7 @@ final class WatchManager: LoopComponent {
     private var deadline: Instant {
         // `inout`, because reading the property would copy the table.
         func deadline(of table: inout WatchTable) -> Instant { table.deadline }
-        // Watches rest while history is behind, and the replica has a deadline for that.
+        // Watches are paused while the history is incomplete. The replica has its own deadline for that.
         return core.node.replica.keyspace.isHistoryComplete ? deadline(of: &table) : .never
     }
 
@@ -56,7 +56,7 @@ final class WatchManager: LoopComponent {
     func format(of handle: RequestHandle) -> WatchFormat? { table.format(of: handle.rawValue) }
     func remove(_ handle: RequestHandle) { table.remove(handle.rawValue) }
 
-    /// Begins a stream.
+    /// Starts a watch.
     func begin(
         _ handle: RequestHandle, _ head: consuming Response, _ request: WatchRequest, _ plan: ReadPlan
     ) {
@@ -74,7 +74,7 @@ final class WatchManager: LoopComponent {
         reportUnsent(on: handle)
     }
 
-    /// Gives all streams what they are due. They go by the history, and wait until that is complete.
+    /// Sends the watches their new events. They read from the history, so they wait until it is complete.
     private func sendDue() {
         guard !table.isEmpty, core.node.replica.keyspace.isHistoryComplete else { return }
         for token in table.asking() { reportUnsent(on: RequestHandle(rawValue: token)) }
@@ -82,19 +82,19 @@ final class WatchManager: LoopComponent {
         performEffects()
     }
 
-    /// Tells the watches how much waits to be written to a connection. If that is too much, they hear of it
-    /// again when all of it is written.
+    /// Reports a connection's unsent bytes to the watch table. If there are too many, it is notified again
+    /// when the buffer has drained.
     func reportUnsent(on handle: RequestHandle) {
         if table.report(handle.rawValue, unsent: transport.outputCount(of: handle)) {
             transport.reportDrain(of: handle)
         }
     }
 
-    /// Bytes of a stream that the kernel may hold without having sent them. By itself it would take megabytes
-    /// for each client that does not read, all of which would have to be written first.
+    /// The limit on a watch's unsent bytes in the kernel. By default it would buffer megabytes for each
+    /// client that does not read, all of which would have to be encoded first.
     private static var unsentInKernel: Int32 { 32 << 10 }
 
-    /// Ends all streams: the node stops.
+    /// Ends all watches at shutdown.
     func endAll() {
         table.endAll(at: now, wall: staleness.bookmarkTime, into: &effects)
         performEffects()
@@ -119,10 +119,10 @@ final class WatchManager: LoopComponent {
         effects.removeAll(keepingCapacity: true)
     }
 
-    /// Ends a stream whose piece was not written: the connection is gone, or too much is unsent.
+    /// Ends a watch whose chunk could not be written, because the connection is closed or too much is unsent.
     private func abort(_ handle: RequestHandle) {
         guard let format = table.format(of: handle.rawValue) else {
-            // The table has finished with the stream, whose clean end would hide the missing piece.
+            // The table has already finished the watch, and a clean end would hide the missing chunk.
             guard transport.isStreaming(handle) else { return }
             transport.close(handle)
             return responder.notifyClosed(handle)

@@ -6,19 +6,19 @@ import Store
 import WAL
 import WatchProtocol
 
-/// What each member can read, as this node knows it.
+/// The highest format level that each member supports, as far as this node knows.
 struct MemberLevels {
-    /// What a process said of itself.
+    /// The level and version that a peer's process reported.
     struct Release: Equatable {
         var level: FormatLevel
-        /// Its version, if it says that.
+        /// The version, if it reported one.
         var version: String?
     }
 
     private let own: FormatLevel
-    /// By the place of the link; nil: nothing is known of that node's present process.
+    /// Indexed like the node's links; nil if nothing is known about the peer's current process.
     private var peers: [Release?] { didSet { version += 1 } }
-    /// Grows with every change.
+    /// Incremented on every change.
     private(set) var version = 0
 
     init(own: FormatLevel, peers: Int) {
@@ -26,7 +26,7 @@ struct MemberLevels {
         self.peers = [Release?](repeating: nil, count: peers)
     }
 
-    /// A peer's process has come, and says this in its first request; nil if it says nothing.
+    /// Records the level from the first request of a peer's process. `text` is nil if it sent none.
     mutating func note(_ text: String?, version: String? = nil, of index: Int) {
         let level = text.flatMap { UInt16($0) }.map { FormatLevel($0) } ?? .first
         peers[index] = Release(level: level, version: version)
@@ -34,13 +34,14 @@ struct MemberLevels {
 
     subscript(index: Int) -> Release? { peers[index] }
 
-    /// The links are others: each takes what was known at the place it had, if it had one.
+    /// Reorders the entries after the links have changed. Each element is a link's previous index, if it had
+    /// one.
     mutating func move(_ indices: [Int?]) { peers = indices.map { $0.flatMap { peers[$0] } } }
 
-    /// A peer's process is gone; the next one may be of another release.
+    /// Forgets a peer's process, because the next one may run another release.
     mutating func forget(_ index: Int) { peers[index] = nil }
 
-    /// What all members read; nil if nothing is known of one of them.
+    /// The highest level that all members support; nil if any member's level is unknown.
     var common: FormatLevel? {
         peers.contains(nil) ? nil : peers.compactMap { $0?.level }.reduce(own, min)
     }
@@ -52,13 +53,14 @@ final class FormatLevelManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let submitter: CommandSubmitter
-    /// Which forms the members can read.
+    /// The format levels that the members support.
     private(set) var levels: MemberLevels
-    /// The level that the data folder says it may hold.
+    /// The format level recorded in the data directory.
     private(set) var persistedLevel: FormatLevel
-    /// Not before then is it looked at again whether the level can be raised.
+    /// The earliest time to check again whether the level can be raised.
     private var nextAttempt = Instant.zero
-    /// Whether a level of 1 is the cluster's. That of a node that started empty says nothing.
+    /// Whether format level 1 really is the cluster's level. A node that started empty cannot tell from its
+    /// own.
     private(set) var mayHaveUnprovenPeers: Bool
 
     init(
@@ -88,7 +90,8 @@ final class FormatLevelManager: LoopComponent {
     /// Records that a peer runs a release without peer authentication.
     func recordLegacyPeer() { mayHaveUnprovenPeers = true }
 
-    /// The members for which the newest level of this release waits: who can't read it, or has said nothing.
+    /// The members that block this release's newest level, because they do not support it or have not
+    /// reported a level.
     var blockingMembers: [String] {
         guard core.node.replica.keyspace.agreedLevel < .newest else { return [] }
         let isOwn = configuration.highestLevel < .newest
@@ -105,14 +108,14 @@ final class FormatLevelManager: LoopComponent {
         return common
     }
 
-    /// When there is something to do about the level.
+    /// When the level must next be persisted or raised.
     private var deadline: Instant {
         core.node.replica.keyspace.agreedLevel > persistedLevel || nextLevel != nil ? nextAttempt : .never
     }
 
-    /// Writes down what was agreed, and as leader proposes what all can agree on.
+    /// Persists the agreed level and, on the leader, proposes the highest level that all members support.
     private func advance() {
-        // It may not succeed at once.
+        // Retry in a second if this fails.
         nextAttempt = now + .seconds(1)
         if core.node.replica.keyspace.agreedLevel > persistedLevel {
             persist(core.node.replica.keyspace.agreedLevel)
@@ -120,14 +123,15 @@ final class FormatLevelManager: LoopComponent {
         if let nextLevel = nextLevel { submitter.submitInternal(.agree(nextLevel)) }
     }
 
-    /// From now on earlier releases refuse the folder, which may hold what they would misread.
+    /// Records the level in the data directory. Earlier releases then refuse to open it, because they could
+    /// misread it.
     private func persist(_ level: FormatLevel) {
         do throws(DataFolderError) {
             try DataFolder.raise(to: level, in: configuration.dataDirectory, on: PosixDisk())
             persistedLevel = level
             report(.level(level))
         } catch {
-            report(.warning("the agreed level can't be written down: \(error)"))
+            report(.warning("can't persist the agreed format level: \(error)"))
         }
     }
 }

@@ -23,7 +23,7 @@ final class MembershipChangeWaits: LoopComponent {
         let deadline: Instant
     }
 
-    /// Further requests get their status at once.
+    /// The maximum number of waits. Further requests get their status immediately.
     private static let maxWaiting = 64
     /// Polling keeps this rare wait off the path of other writes.
     private static let interval = Instant.Span.milliseconds(10)

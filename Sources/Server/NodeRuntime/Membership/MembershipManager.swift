@@ -29,11 +29,11 @@ final class MembershipManager: LoopComponent {
     private let peerAuth: PeerAuthenticator
     private let peerConnections: PeerConnections
     private var resolver: AddressFinder
-    /// Not before then are the members written down again.
+    /// The earliest time to propose the initial member list again.
     private var nextBootstrap = Instant.zero
-    /// How many changes of the members all that knows peers has followed.
+    /// The number of membership changes that the per-peer state reflects.
     private var appliedChanges: UInt64 = 0
-    /// Who belongs to the cluster no more, and was not told yet.
+    /// Removed members that have not been notified yet.
     private var departed: [Roster.Member] = []
 
     init(
@@ -64,12 +64,12 @@ final class MembershipManager: LoopComponent {
         }
     }
 
-    /// Lets all that deals with peers follow the links that the node has now; one of them may be to somebody
-    /// who was met just now.
+    /// Updates all per-peer state to match the node's current links. `met` is a previously unknown peer that
+    /// has just made contact.
     private func update(with newPeer: ClusterMember? = nil) {
         appliedChanges = core.node.memberChanges
         let before = roster.peers
-        // Others have links, too: the state does not say yet who they are, or that they are gone.
+        // Keep linked peers that the state does not list yet, or no longer lists.
         var members = core.node.replica.members
         let isKnown = !members.isEmpty
         let others = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) } + [newPeer]
@@ -91,16 +91,16 @@ final class MembershipManager: LoopComponent {
         for old in before where roster.member(old.id) == nil {
             resolver.forget(old.id)
             departed.append(old)
-            report(.member("\(old.name) belongs to the cluster no more"))
+            report(.member("\(old.name) is no longer a member of the cluster"))
         }
         for peer in peers where !before.contains(where: { $0.id == peer.id }) {
-            report(.member("\(peer.name) at \(peer.url) belongs to the cluster now"))
+            report(.member("\(peer.name) at \(peer.url) is now a member of the cluster"))
             resolve(peer)
         }
     }
 
-    /// When this node, as leader, writes down the members that the nodes were started with: once all of them
-    /// know of such a list.
+    /// When this node, as leader, commits the initial member list. That is due once all members support
+    /// member lists.
     private var bootstrapDeadline: Instant {
         let isDue =
             core.node.replica.keyspace.memberList.version == 0 && core.node.replica.raft.role == .leader
@@ -109,13 +109,13 @@ final class MembershipManager: LoopComponent {
     }
 
     private func bootstrapMembers() {
-        // It may not succeed at once.
+        // Retry in a second if this fails.
         nextBootstrap = now + .seconds(1)
         let members = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
         submitter.submitInternal(.act(AnyAction(FoundMembers { $0.members = members })))
     }
 
-    /// Tells those who have gone: their clients should not wait for them to find out.
+    /// Notifies the removed members, so that their clients need not wait for them to find out.
     private func notifyRemoved() {
         for old in departed {
             let envelope = core.node.envelope([], 0, to: old.id)
@@ -125,8 +125,8 @@ final class MembershipManager: LoopComponent {
         departed = []
     }
 
-    /// Somebody speaks for the cluster whom this node does not know: it was away while the members changed,
-    /// or has lost its disk. False if that one was removed, or does not say where it is.
+    /// Accepts an unknown peer of this cluster; this node missed a membership change or lost its disk.
+    /// Returns false if the peer was removed or sent no URL.
     func addUnknownPeer(_ peer: NodeID, at url: String?) -> Bool {
         guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }), core.node.meet(peer) else {
             return false
@@ -135,22 +135,22 @@ final class MembershipManager: LoopComponent {
         return true
     }
 
-    /// A peer was not reached, or somebody else was: its name may stand for another address by now, or it has
-    /// moved.
+    /// Called when a peer was unreachable or another node responded. Its name may now resolve to another
+    /// address, or it may have moved.
     func relocate(_ peer: NodeID) {
         resolver.lookAgain(for: peer)
         if environment.roster.turn(peer, at: now) != nil, let member = roster.member(peer) { resolve(member) }
     }
 
-    /// From now on a peer is where the roster says.
+    /// Starts resolving a peer at its current URL.
     private func resolve(_ peer: Roster.Member) {
-        // What is known of the old place would pass for the new one.
+        // Drop the cached state of the old address, which would otherwise be used for the new one.
         _ = peerChannel.post(.forget(peer.id))
         peerAuth.updatePeers()
         do throws(SystemError) {
             try resolver.seek(peer.id, at: peer.url)
         } catch {
-            report(.warning("\(peer.name) can't be looked for at \(peer.url): \(error)"))
+            report(.warning("can't start resolving \(peer.name) at \(peer.url): \(error)"))
         }
     }
 }

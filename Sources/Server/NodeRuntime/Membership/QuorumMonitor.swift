@@ -38,7 +38,7 @@ final class QuorumMonitor: EnvironmentAccess {
         }
     }
 
-    /// Why this node has no quorum; nil if it reaches one, or hears a leader that does.
+    /// Why this node has no quorum; nil if it reaches one, or is in contact with a leader.
     var failureReason: String? {
         let leader = core.node.replica.raft.leader
         let contact = core.node.replica.raft.lastLeaderContact
@@ -48,17 +48,17 @@ final class QuorumMonitor: EnvironmentAccess {
         var check = QuorumCheck(
             configuration: core.node.replica.raft.configuration, own: roster.own,
             unreachable: unreachableMembers)
-        // Without a leader, only nodes that abstain report themselves as late.
+        // Without a leader, only nodes that abstain report themselves as lagging.
         if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([roster.own]) }
         if core.missingVote != nil { check.abstaining.insert(roster.own) }
         return check.failure { name(of: $0) }
     }
 
-    /// The members that do not answer this node, over TCP or by gossip.
+    /// The members that do not respond to this node, over TCP or by gossip.
     var unreachableMembers: Set<NodeID> {
         let gossip = datagrams.membership.view(at: now).members
         let alive = Set(gossip.filter { $0.state == .alive && $0.incarnation.process != 0 }.map(\.id))
-        // A follower sends only to its leader, so its other links say nothing about the present.
+        // A follower sends only to its leader, so the state of its other links is out of date.
         let contactsAll = core.node.replica.raft.role != .follower
         let leader = core.node.replica.raft.leader
         let lastCurrent = core.node.replica.currentAsOf ?? environment.startedAt
@@ -66,7 +66,7 @@ final class QuorumMonitor: EnvironmentAccess {
         for link in core.node.links {
             let silence = now - max(link.lastHeard ?? .zero, lastCurrent)
             let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
-            // Without a leader it is a follower only between its attempts to reach everyone.
+            // A leaderless node is a follower only between its attempts to reach all peers.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
             if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
         }
@@ -80,16 +80,17 @@ final class QuorumMonitor: EnvironmentAccess {
         return now - heard <= configuration.electionTimeout * 2
     }
 
-    /// Why a change would leave too few members to decide, as far as this node sees; nil if it would not.
+    /// Returns why a membership change would lose the quorum, as far as this node can tell; nil if it would
+    /// not.
     func quorumRisk(in operation: Store.Operation) -> String? {
         guard case .coordinate(.act(let action)) = operation, let change = action.value as? ChangeMembers
         else { return nil }
         var list = core.node.replica.keyspace.memberList
-        // What can't be done is refused in the log.
+        // An invalid change is rejected when it is applied.
         guard (try? change.change(&list)) != nil else { return nil }
         let present = core.node.replica.raft.configuration.voters
         let voters = list.staying.filter { $0.part == .voter }
-        // Who comes has its vote only once it holds everything.
+        // A new member gets its vote only after it has caught up.
         let failing = core.node.links.filter(\.isFailing).map(\.id)
         let living = Set(datagrams.membership.living + [roster.own]).subtracting(failing)
         let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }
@@ -98,7 +99,7 @@ final class QuorumMonitor: EnvironmentAccess {
         }
         let names = missing.map(\.name).joined(separator: ", ")
         return
-            "\(names) can't be reached, and of \(voters.count) that would decide \(voters.count / 2 + 1) are "
-            + "needed"
+            "\(names) can't be reached, and a quorum needs \(voters.count / 2 + 1) of the "
+            + "\(voters.count) resulting voters"
     }
 }

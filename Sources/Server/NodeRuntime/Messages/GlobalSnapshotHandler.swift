@@ -32,11 +32,11 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
         self.nodeStatus = nodeStatus
     }
 
-    /// Answers who wants a snapshot, or begins it if none that this node began is under way.
+    /// Responds with a completed snapshot, or starts one if this node has none in progress.
     func resume(_ plan: LocalPlan, _ begun: CutID?, _ waiter: Waiter, isOver: Bool) {
         var id = begun
         if id == nil, !isOver {
-            // Who is taken for dead by mistake objects within seconds: until then it is waited for.
+            // A node that was wrongly declared dead refutes that within seconds, so wait for it until then.
             let members = datagrams.membership.view(at: now).members
             let absent = members.filter { $0.state > .suspect && now - $0.since > .seconds(5) }.map(\.id)
             id = datagrams.links.beginCut(without: Set(absent), at: now)
@@ -49,7 +49,8 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
         }
         guard let id, let record = datagrams.links.endCut(id, at: now) else {
             return responder.reject(
-                waiter.handle, .overloaded, plan.traits, detail: "other snapshots took all the time")
+                waiter.handle, .overloaded, plan.traits,
+                detail: "timed out waiting for other snapshots to finish")
         }
         // Another client may wait for its turn.
         waiters.isStirred = true

@@ -8,11 +8,11 @@ import Primitives
 import Replication
 import Store
 
-/// Which logged messages the snapshots under way were told of, since the first of them.
+/// Tracks the logged messages reported to the snapshots in progress, since the first of them started.
 private struct LoggedProgress {
-    /// No number up to this one is told.
+    /// Messages up to this number are not reported.
     var floor: UInt64
-    /// The newest that was told, by inbox.
+    /// The newest reported message of each inbox.
     var last: [String: UInt64] = [:]
 }
 
@@ -25,7 +25,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
     private let datagrams: Datagrams
     private let clocks: ClockService
     private let directory: ParticipantDirectory
-    /// What snapshots under way were told of logged messages; nil if none is.
+    /// The logged messages reported to the global snapshots in progress; nil if there are none.
     private var loggedProgress: LoggedProgress?
 
     init(
@@ -45,8 +45,8 @@ final class GlobalSnapshotRecorder: LoopComponent {
         scheduler.on(.afterEffects) { [self] in recordAppliedIndex() }
     }
 
-    /// Records the state of this node for snapshots that wait for it. To be called whenever something may
-    /// have told of one, and before anything else is done.
+    /// Records this node's state for the snapshots that wait for it. Must be called after any input that may
+    /// announce a snapshot, before any other processing.
     func recordPending() {
         if datagrams.links.hasCompleteCut {
             datagrams.links.hasCompleteCut = false
@@ -64,14 +64,15 @@ final class GlobalSnapshotRecorder: LoopComponent {
         if datagrams.links.hasCompleteCut { waiters.isStirred = true }
     }
 
-    /// What this node and the participants at home here show, and what waits for them; nil if it is too long.
+    /// Returns the published states and pending messages of this node and its participants; nil if they are
+    /// too large.
     private func pieces(for id: CutID) -> [[UInt8]]? {
         var pieces = CutPieces(most: datagrams.links.cuts.options.mostBytes)
         let own = configuration.name
         let (role, term) = (core.node.replica.raft.role, core.node.replica.raft.term)
         let part = #"{"role":"\#(role)","term":\#(term),"revision":\#(core.node.replica.keyspace.revision)}"#
         let visible = inboxes.state(of: own)?.json ?? Array(part.utf8)
-        // With the clocks of this moment: anybody can see that no node knew of more than others had done.
+        // Include the current clocks, so that a client can verify that the snapshot is consistent.
         let state = ParticipantState(json: visible, time: wall, stamp: roster.told(clocks.stamp))
         pieces.add(.process(own, state))
         let names = directory.localNames
@@ -86,14 +87,14 @@ final class GlobalSnapshotRecorder: LoopComponent {
         return pieces.take()
     }
 
-    /// The state was replaced: any inbox here may have other logged messages.
+    /// Called after the state was replaced, when the logged messages of any local inbox may have changed.
     func recordAllLogged() {
         guard loggedProgress != nil else { return }
         for name in directory.localNames { recordLogged(in: name) }
     }
 
-    /// Logged messages have come for an inbox here, or were taken out of it: snapshots under way are told of
-    /// those that were sent before them.
+    /// Called when a local inbox's logged messages change. Reports those that were sent before a snapshot in
+    /// progress to that snapshot.
     func recordLogged(in inbox: String) {
         guard var progress = loggedProgress else { return }
         let last = progress.last[inbox] ?? progress.floor
@@ -106,7 +107,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
         datagrams.links.noteForCuts(messages, to: inbox)
     }
 
-    /// All of the log that was committed has been applied: snapshots may have waited for that.
+    /// Called when all committed entries have been applied, which snapshots may be waiting for.
     private func recordAppliedIndex() {
         guard loggedProgress != nil else { return }
         datagrams.links.reach(core.node.replica.keyspace.appliedIndex)

@@ -6,19 +6,19 @@ import Primitives
 import Replication
 import Store
 
-/// How far somebody has read an inbox.
+/// A reader's position in an inbox.
 struct InboxPlace {
     /// The number of the last logged message.
     var number: UInt64 = 0
-    /// The order of the last other one.
+    /// The sequence number of the last in-memory message.
     var order: UInt64 = 0
 }
 
-/// Messages that are about to be shown.
+/// Messages that are about to be delivered.
 struct NextMessages {
     var logged: [LoggedMessage] = []
     var others: [Inbox.Message] = []
-    /// All of them, as they are shown.
+    /// All of them, in their API representation.
     var items: [NodeStatus.InboxItem] = []
 }
 
@@ -51,7 +51,7 @@ final class InboxReader: EnvironmentAccess {
         self.receiver = receiver
     }
 
-    /// Whether a question about an inbox is to be answered now: there is something in it, or it is elsewhere.
+    /// Whether an inbox request can be answered now: the inbox has messages, or is on another node.
     func isReady(for plan: LocalPlan) -> Bool {
         guard case .inbox(let query) = plan.view else { return true }
         let name = directory.inboxName(query.participant)
@@ -68,7 +68,7 @@ final class InboxReader: EnvironmentAccess {
         status.inboxDepth = depth(of: name)
     }
 
-    /// The next messages of an inbox that are wanted, which are about to be shown: logged ones first.
+    /// Returns the next matching messages of an inbox for delivery, logged ones first.
     func next(
         in name: String, _ query: InboxQuery, after last: InboxPlace = InboxPlace(), limit: Int
     ) -> NextMessages {
@@ -91,7 +91,7 @@ final class InboxReader: EnvironmentAccess {
         return next
     }
 
-    /// Takes messages out that are shown.
+    /// Consumes the messages that were delivered.
     func remove(_ visible: NextMessages, from name: String) {
         if !visible.others.isEmpty {
             receiver.settle(inboxes.change(name) { $0.remove(visible.others) }, in: name, .taken)
@@ -99,13 +99,13 @@ final class InboxReader: EnvironmentAccess {
         if !visible.logged.isEmpty { removeLogged(visible.logged.map(\.number), from: name, for: nil) }
     }
 
-    /// How many messages wait in an inbox.
+    /// Returns the number of messages in an inbox.
     func depth(of name: String) -> Int {
         inboxes[name].messages.count + core.node.replica.keyspace.loggedCount(in: name)
             - inboxes.taking(from: name).count
     }
 
-    /// Takes a message out of an inbox, or all up to it; answers how many there were.
+    /// Consumes one message, or all messages up to it, and returns their number.
     func acknowledge(_ id: String, of participant: String, andAllBefore: Bool) -> Int {
         let name = directory.inboxName(participant)
         guard let order = inboxes[name].order(of: id) else { return 0 }
@@ -114,7 +114,7 @@ final class InboxReader: EnvironmentAccess {
         return taken.count
     }
 
-    /// The first logged messages of an inbox that are wanted, but for those that are being taken out.
+    /// Returns the first matching logged messages of an inbox, excluding those that are being removed.
     private func loggedMessages(
         in name: String, _ query: InboxQuery, after last: UInt64 = 0, limit: Int
     ) -> [LoggedMessage] {
@@ -125,12 +125,12 @@ final class InboxReader: EnvironmentAccess {
         }
     }
 
-    /// Logged messages are about to be shown: sets the clocks after those of their senders, and records the
-    /// state of this node first for snapshots that one of them comes after.
+    /// Called before logged messages are delivered. Merges their senders' clocks, and first records this
+    /// node's state for any snapshot that precedes one of them.
     private func observeSenders(_ messages: [LoggedMessage]) {
         for message in messages {
             let context = LoggedContext(message.context)
-            // A clock that is too far ahead is reported by those who hear it over links.
+            // A clock that is too far ahead is reported when it arrives over a link.
             try? clocks.observe(context.stamp)
             let age = Instant.Span.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
             if age < datagrams.links.cuts.options.patience { datagrams.links.take(context.letter, at: now) }
@@ -138,7 +138,8 @@ final class InboxReader: EnvironmentAccess {
         snapshotRecorder.recordPending()
     }
 
-    /// Has logged messages taken out of an inbox. They are not shown meanwhile, and come back if it fails.
+    /// Proposes the removal of logged messages from an inbox. They are hidden meanwhile, and reappear if it
+    /// fails.
     private func removeLogged(
         _ numbers: [UInt64], from name: String, for client: (handle: RequestHandle, plan: LocalPlan)?
     ) {
@@ -150,8 +151,8 @@ final class InboxReader: EnvironmentAccess {
             on: client?.handle)
     }
 
-    /// Has the logged message with this id taken out, or all up to it, and answers then. Answers false if
-    /// there is none.
+    /// Proposes the removal of the logged message with this ID, or of all up to it, and responds once that is
+    /// applied. Returns false if there is no such message.
     func acknowledge(
         logged id: String, of participant: String, andAllBefore: Bool, for plan: LocalPlan,
         on handle: RequestHandle

@@ -1,10 +1,10 @@
-// Streams of what comes to inboxes.
+// Streams of inbox messages.
 import API
 import Primitives
 import Store
 import WatchProtocol
 
-/// A stream that is told of each message that comes to an inbox here.
+/// Streams each message that arrives in a local inbox.
 final class InboxSource: StreamSource {
     let topic: StreamTopic
     private let inbox: String
@@ -32,7 +32,7 @@ final class InboxSource: StreamSource {
     }
 
     func next(most: Int) -> StreamPiece {
-        // Who has vanished must not be given messages that nobody else gets.
+        // A dead client must not consume messages, because no other client would get them.
         if query.takes, longPolls.dropIfSilent(handle) { return StreamPiece() }
         guard directory.home(of: inbox) == core.roster.own else {
             let gone = responder.nativeAPI.inboxGone(inbox, format, context: core.responseContext())
@@ -44,7 +44,8 @@ final class InboxSource: StreamSource {
         return piece
     }
 
-    /// Messages are taken out only now: what could not be written is for somebody else.
+    /// Messages are consumed only after the write succeeded, so that unsent ones stay available to other
+    /// clients.
     func wasTold() {
         guard !shown.items.isEmpty else { return }
         place.number = shown.logged.last?.number ?? place.number

@@ -3,26 +3,26 @@ import Clocks
 import Primitives
 import Replication
 
-/// Messages that came for one participant and were not taken out yet.
+/// The messages for one participant that have not been consumed yet.
 struct Inbox {
-    /// How many messages it holds.
+    /// The maximum number of messages.
     static let limit = 10_000
-    /// How many bytes they have.
+    /// The maximum total size in bytes.
     static let byteLimit = 16 << 20
-    /// What a message takes besides its body and its names, about.
+    /// The approximate size of a message in memory, excluding its body and names.
     private static let overhead = 200
 
     struct Message: Sendable {
         var note: Note
         var arrived: WallTime
-        /// Counts the messages that came to this inbox.
+        /// The sequence number within this inbox.
         var order: UInt64
-        /// The times of its sending, as far as they are known.
+        /// The send timestamps, as far as they are known.
         var stamp = Stamp()
-        /// The node over whose link it came, which is told when it is taken; nil if it was sent to all, here,
-        /// or with the peer requests.
+        /// The node that sent it over a link, which gets a receipt when it is consumed; nil if it was
+        /// broadcast, sent locally, or sent in a peer request.
         var origin: NodeID?
-        /// Whether it had come before, and was still there.
+        /// Whether the same message was already in the inbox.
         var isDuplicate = false
 
         var byteCount: Int { Inbox.byteCount(of: note) }
@@ -40,7 +40,7 @@ struct Inbox {
         messages.count < Self.limit && byteCount + Self.byteCount(of: note) <= Self.byteLimit
     }
 
-    /// With `mayRepeat` it is looked for whether it is there already.
+    /// Appends a message. With `mayRepeat`, it is marked as a duplicate if the inbox already has it.
     mutating func put(
         _ note: Note, _ stamp: Stamp, from origin: NodeID?, mayRepeat: Bool = false, at wall: WallTime
     ) {
@@ -53,18 +53,18 @@ struct Inbox {
         byteCount += Self.byteCount(of: note)
     }
 
-    /// The oldest messages of a channel, or of all, that came after the one with that order.
+    /// Returns the oldest messages after sequence number `order`, from one channel or from all.
     func first(_ count: Int, channel: String?, after order: UInt64 = 0) -> [Message] {
-        // Who follows an inbox asks for what is at its end.
+        // Search from the end, where a streaming reader's position usually is.
         let told = order == 0 ? nil : messages.lastIndex { $0.order <= order }
         let rest = messages[(told.map { $0 + 1 } ?? 0)...]
         return Array(rest.lazy.filter { channel == nil || $0.note.channel == channel }.prefix(count))
     }
 
-    /// Where a message stands, by its identifier.
+    /// Returns the sequence number of the message with this ID.
     func order(of id: String) -> UInt64? { messages.first { $0.note.id.description == id }?.order }
 
-    /// The messages with these identifiers, and the first identifier that none has.
+    /// Returns the messages with these IDs, and the first ID that was not found.
     func find(_ ids: [RequestID]) -> (found: [Message], lacking: RequestID?) {
         guard !ids.isEmpty else { return ([], nil) }
         let wanted = Set(ids)
@@ -73,7 +73,7 @@ struct Inbox {
         return (found, ids.first { !foundIDs.contains($0) })
     }
 
-    /// Takes messages out, and answers them.
+    /// Removes and returns the messages up to `order`, or only that one if `alone` is set.
     mutating func remove(upTo order: UInt64, alone: Bool) -> [Message] {
         func goes(_ message: Message) -> Bool { alone ? message.order == order : message.order <= order }
         let taken = messages.filter(goes)
@@ -82,7 +82,7 @@ struct Inbox {
         return taken
     }
 
-    /// Takes these out, which are in their order, and answers them.
+    /// Removes and returns these messages, which must be in inbox order.
     mutating func remove(_ taken: [Message]) -> [Message] {
         var rest = taken[...]
         messages.removeAll { message in
@@ -94,7 +94,7 @@ struct Inbox {
         return taken
     }
 
-    /// Takes the oldest out that was said to all, if there is one.
+    /// Removes and returns the oldest broadcast message, if there is one.
     mutating func removeAnnouncement() -> Message? {
         guard let place = messages.firstIndex(where: { $0.note.recipient.isEmpty }) else { return nil }
         let message = messages.remove(at: place)
@@ -103,12 +103,12 @@ struct Inbox {
     }
 }
 
-/// What a participant shows, and the newest of what it showed before.
+/// A participant's published state and its recent predecessors.
 struct Showing {
-    /// So many states are kept, and so many bytes besides the present one.
+    /// The maximum number of states, and their maximum size in bytes excluding the current one.
     static let most = 100, byteLimit = 64 << 10
 
-    /// The oldest first.
+    /// Oldest first.
     private(set) var states: [ParticipantState] = []
     private(set) var byteCount = 0
 
@@ -122,27 +122,27 @@ struct Showing {
         }
     }
 
-    /// What it showed at a time of the hybrid clock; nil if that is not known, or it had shown nothing.
+    /// Returns the state at a hybrid clock time; nil if it is no longer kept or none had been published.
     func state(at time: HybridTime) -> ParticipantState? {
         states.last { state in state.stamp.hybrid.map { $0 <= time } ?? false }
     }
 }
 
-/// The inboxes of this node and of the participants whose home it is, and what these show of themselves. All
-/// of it is kept in memory only, within ``capacity``: what finds no room is refused, and its sender told.
+/// The inboxes and published states of this node and of the participants whose home it is. They are kept only
+/// in memory, within ``capacity``. A message that does not fit is rejected, and its sender is notified.
 ///
-/// An object of the node loop's, and of nobody else.
+/// Only the node loop uses it.
 final class Inboxes {
-    /// What all inboxes and states hold together at most, in bytes, however much memory there is.
+    /// The upper bound on the total size of all inboxes and states in bytes, regardless of available memory.
     static let byteLimit = 256 << 20
 
-    /// What became of a message that came.
+    /// The outcome of a received message.
     enum Verdict: UInt8 {
-        /// It was taken out by the participant.
+        /// The participant consumed it.
         case taken = 0
         /// The inbox was full.
         case full = 1
-        /// There is no such participant here, or no more.
+        /// The participant is not, or no longer, on this node.
         case absent = 2
     }
 
@@ -151,35 +151,35 @@ final class Inboxes {
     private var states: [String: Showing] = [:]
     let capacity: Int
     private(set) var byteCount = 0
-    /// The numbers of logged messages that are being taken out, by inbox.
+    /// The numbers of the logged messages whose removal is being committed, by inbox.
     private var taken: [String: Set<UInt64>] = [:]
-    /// A message in an inbox.
+    /// Identifies a message in an inbox.
     private struct Place: Hashable {
         var inbox: String
         var id: RequestID
     }
 
-    /// So many messages are known at most that were shown before.
+    /// The maximum number of messages whose delivery attempts are counted.
     private static let mostShown = 100_000
 
-    /// How often messages were shown that stayed.
+    /// The number of delivery attempts of each message that is still in its inbox.
     private var attempts: [Place: Int] = [:]
-    /// To which something has come since that was asked last.
+    /// The inboxes that have changed since the set was last taken.
     private var stirred: Set<String> = []
-    /// Messages to all that gave way to others, or found no room.
+    /// The number of broadcast messages that were evicted or did not fit.
     private(set) var dropped: UInt64 = 0
 
-    /// `own` is the name of this node's inbox.
+    /// `localName` is the name of this node's own inbox.
     init(own: String, capacity: Int = Inboxes.byteLimit) { (self.own, self.capacity) = (own, capacity) }
 
-    /// The names of those that have something here besides the node itself.
+    /// The names of the participants with an inbox or state here, excluding the node itself.
     var names: Set<String> { Set(inboxes.keys).union(states.keys).subtracting([own]) }
 
     subscript(name: String) -> Inbox { inboxes[name] ?? Inbox() }
 
-    /// Puts a message into an inbox. Answers false if it has no room for it.
+    /// Adds a message to an inbox. Returns false if it does not fit.
     ///
-    /// What is said to all makes the oldest such message give way, since nobody could be told of a refusal.
+    /// A broadcast evicts the oldest broadcast instead, because its sender can't be told of a rejection.
     func put(
         _ note: Note, into name: String, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil,
         mayRepeat: Bool = false, at wall: WallTime
@@ -194,7 +194,7 @@ final class Inboxes {
         return true
     }
 
-    /// Something has come to an inbox.
+    /// Marks an inbox as changed.
     func stir(_ name: String) { stirred.insert(name) }
 
     func takeStirred() -> Set<String> {
@@ -202,8 +202,8 @@ final class Inboxes {
         return stirred
     }
 
-    /// Messages are shown; answers how often each was by now. Those that are taken out with that are
-    /// forgotten, and all if there are too many.
+    /// Counts a delivery attempt for each message and returns the totals. Counts are dropped for messages
+    /// that this delivery consumes, and all are dropped if there are too many.
     func show(_ ids: [RequestID], of name: String, takes: Bool) -> [Int] {
         if takes, attempts.isEmpty { return ids.map { _ in 1 } }
         if attempts.count + ids.count > Self.mostShown { attempts.removeAll() }
@@ -215,7 +215,7 @@ final class Inboxes {
         }
     }
 
-    /// Messages were taken out.
+    /// Drops the attempt counts of consumed messages.
     func forget(_ ids: [RequestID], of name: String) {
         guard !attempts.isEmpty else { return }
         for id in ids { attempts[Place(inbox: name, id: id)] = nil }
@@ -225,7 +225,7 @@ final class Inboxes {
         self[name].hasRoom(for: note) && byteCount + Inbox.byteCount(of: note) <= capacity
     }
 
-    /// The first inbox that has no room for all messages to it, nil if each has.
+    /// Returns the first inbox that can't hold all its messages, or nil if all fit.
     func firstFull(for notes: [Note]) -> String? {
         var (counts, bytes): ([String: Int], [String: Int]) = ([:], [:])
         return notes.first { note in
@@ -236,7 +236,7 @@ final class Inboxes {
         }?.recipient
     }
 
-    /// Whether so many bytes more find room.
+    /// Whether this many more bytes fit.
     func hasRoom(for count: Int) -> Bool { byteCount + count <= capacity }
 
     /// Changes an inbox in place.
@@ -247,7 +247,7 @@ final class Inboxes {
         return result
     }
 
-    /// A participant is not known here any more. Answers what it had not taken out.
+    /// Removes a participant's inbox and state, and returns its unconsumed messages.
     func close(_ name: String) -> [Inbox.Message] {
         if let state = states.removeValue(forKey: name) { byteCount -= state.byteCount }
         guard let inbox = inboxes.removeValue(forKey: name) else { return [] }
@@ -270,13 +270,13 @@ final class Inboxes {
 
     func state(of name: String) -> ParticipantState? { states[name]?.states.last }
 
-    /// What a participant showed at a time, as far as it is kept; nil if nothing is known of that time.
+    /// Returns a participant's state at a time; nil if no state is kept for that time.
     func state(of name: String, at time: HybridTime) -> ParticipantState? { states[name]?.state(at: time) }
 
-    /// Since when it is known what a participant showed; nil if it has shown nothing.
+    /// Returns a participant's oldest kept state; nil if it has published none.
     func firstState(of name: String) -> ParticipantState? { states[name]?.states.first }
 
-    /// Shows another state. Answers false if there is no room for it; what was shown before gives way.
+    /// Publishes a new state, evicting older ones if necessary. Returns false if it does not fit.
     func show(_ state: ParticipantState, of name: String) -> Bool {
         let others = byteCount - (states[name]?.byteCount ?? 0)
         guard others + state.json.count <= capacity else { return false }

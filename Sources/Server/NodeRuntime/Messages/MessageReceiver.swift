@@ -45,7 +45,7 @@ final class MessageReceiver: LoopComponent {
         }
     }
 
-    /// A message came for an inbox here; the node that it came from is told if it is refused.
+    /// Adds a received message to a local inbox. If it is rejected, the sending node is notified.
     func deliver(
         _ message: Note, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
     ) {
@@ -69,7 +69,7 @@ final class MessageReceiver: LoopComponent {
         }
     }
 
-    /// Tells those who sent these messages what became of them.
+    /// Reports the outcome of these messages to their senders.
     func settle(_ messages: [Inbox.Message], in name: String, _ verdict: Inboxes.Verdict) {
         inboxes.forget(messages.map(\.note.id), of: name)
         var receipts: [NodeID: [RequestID]] = [:]
@@ -83,7 +83,7 @@ final class MessageReceiver: LoopComponent {
         for (peer, ids) in receipts { sendReceipt(peer, Receipt(verdict: verdict, inbox: name, ids: ids)) }
     }
 
-    /// Takes what came over links for inboxes, and what became of what was sent.
+    /// Handles the link layer's events: received messages and the outcomes of sent ones.
     private func receiveFromLinks() {
         for event in datagrams.links.takeNews() {
             switch event {
@@ -107,7 +107,7 @@ final class MessageReceiver: LoopComponent {
         }
     }
 
-    /// A message came over a link: puts it into the inbox, and sets the clocks after its sender's.
+    /// Adds a message received over a link to its inbox, and merges the sender's clocks.
     private func receive(_ bytes: [UInt8], from peer: NodeID, mayRepeat: Bool = false) {
         guard let stampedMessage = Spoken(bytes) else { return }
         let inbox = stampedMessage.note.recipient.isEmpty ? configuration.name : stampedMessage.note.recipient
@@ -119,15 +119,17 @@ final class MessageReceiver: LoopComponent {
             from: stampedMessage.note.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
     }
 
-    /// A participant came, went or moved: what it had here ends unless this is its home.
+    /// Called when a participant is added, removed or moved. Drops its local inbox and state unless this node
+    /// is its home.
     func participantChanged(_ name: String) {
         guard directory.home(of: name) != roster.own else { return }
         settle(inboxes.close(name), in: name, .absent)
-        // Who waits for its messages is told where it is.
+        // Wake its waiting readers, so that they learn its new location.
         inboxes.stir(name)
     }
 
-    /// The state was replaced: what became of logged messages meanwhile is told by whether they are there.
+    /// Called after the state was replaced. Infers the outcome of each logged message from whether it still
+    /// exists.
     func stateReplaced() {
         snapshotRecorder.recordAllLogged()
         for (number, inbox, until) in outbox.expectedLogged
@@ -137,8 +139,8 @@ final class MessageReceiver: LoopComponent {
     }
 }
 
-/// What became of messages in an inbox, as its node tells the one that they came from. Its form: the verdict,
-/// the inbox as a sized text, and the ids, sixteen bytes each.
+/// Reports the outcome of inbox messages to the node that sent them. Encoding: the outcome, the
+/// length-prefixed inbox name, and the IDs of 16 bytes each.
 struct Receipt {
     var verdict: Inboxes.Verdict
     var inbox: String
@@ -148,7 +150,7 @@ struct Receipt {
         (self.verdict, self.inbox, self.ids) = (verdict, inbox, ids)
     }
 
-    /// In pieces of so many bytes at most.
+    /// Encodes the receipt in chunks of at most this many bytes.
     func encoded(maxBytes: Int) -> [[UInt8]] {
         let count = (maxBytes - inbox.utf8.count - 8) / 16
         return stride(from: 0, to: ids.count, by: count).map { start in

@@ -64,7 +64,8 @@ final class MessageSender: EnvironmentAccess {
         )
     }
 
-    /// Sends a message. Who is not known here is looked for in the newest state, unless it `isCurrent`.
+    /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless
+    /// `isCurrent` is set.
     func send(_ plan: MessagePlan, on handle: RequestHandle, isCurrent: Bool) {
         let user = permissions.user(on: handle)
         if let record = plan.once.flatMap({ outbox.record(under: $0.key, by: user) }) {
@@ -88,7 +89,8 @@ final class MessageSender: EnvironmentAccess {
         }
     }
 
-    /// A message came again under its key: nothing is done, and its sender is told how it stands.
+    /// Responds to a retry with the same idempotency key: nothing is sent, and the client gets the message's
+    /// status.
     private func respondToRetry(
         _ plan: MessagePlan, _ record: MessageRecord, on handle: RequestHandle
     ) {
@@ -103,7 +105,7 @@ final class MessageSender: EnvironmentAccess {
         responder.send(handle, responder.nativeAPI.render(message: plan, record: record, context: context))
     }
 
-    /// Sends messages in their order, or none of them if one is for somebody whom nobody knows.
+    /// Sends messages in order, or none of them if any recipient is unknown.
     func send(
         _ plans: [MessagePlan], _ traits: RequestTraits, on handle: RequestHandle, isCurrent: Bool
     ) {
@@ -127,7 +129,7 @@ final class MessageSender: EnvironmentAccess {
             return responder.send(handle, response)
         }
         let trace = tracer.trace(of: handle)
-        // Only what a list never has can be too long.
+        // Only delivery modes that a batch never uses can fail for being too long.
         let records = zip(plans, known).compactMap { plan, known in
             known ?? (try? post(plan, by: user, trace))
         }
@@ -136,14 +138,14 @@ final class MessageSender: EnvironmentAccess {
             responder.nativeAPI.render(messages: records, traits: traits, context: core.responseContext()))
     }
 
-    /// A recipient who is not known here.
+    /// Returns the first recipient that this node does not know.
     private func unknownRecipient(in plan: MessagePlan) -> String? {
         guard case .named(let names) = plan.to else { return nil }
         return names.first { directory.home(of: $0) == nil }
     }
 
-    /// Sends a message to all of its recipients, with the clocks of the step that it is a part of, if it is;
-    /// throws only if it is too long.
+    /// Sends a message to all its recipients, with the clocks of its participant step if it has one. Throws
+    /// only if it is too long.
     func post(
         _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ stepStamp: Stamp? = nil
     ) throws(LinkRefusal) -> MessageRecord {
@@ -190,7 +192,8 @@ final class MessageSender: EnvironmentAccess {
         return record
     }
 
-    /// Sends a message to one node; answers how it stands, and under which numbers its end will be told.
+    /// Sends a message to one node. Returns its state and the numbers under which the link will report its
+    /// outcome.
     private func transmit(
         _ stampedMessage: Spoken, _ plan: MessagePlan, to destination: NodeID
     ) throws(LinkRefusal) -> (state: MessageRecord.State, numbers: [UInt64]) {
@@ -207,8 +210,8 @@ final class MessageSender: EnvironmentAccess {
             bytes = stampedMessage.encoded(within: maxBytes)
             if bytes.count > maxBytes {
                 guard plan.delivery == .unreliable else { throw .tooLong }
-                // What does not fit in a datagram goes with the peer requests: once, too. But these don't
-                // tell which snapshots they come after.
+                // A message too large for a datagram goes in a peer request, also at most once. But peer
+                // requests cannot carry snapshot IDs.
                 if stampedMessage.cuts.isEmpty {
                     guard let index = core.node.linkPlace(destination), core.node.links[index].hasRoomForNotes
                     else {
@@ -225,7 +228,7 @@ final class MessageSender: EnvironmentAccess {
         return (.sent, plan.delivery == .unreliable ? [] : numbers)
     }
 
-    /// A message to all nodes that need not agree on its order.
+    /// Broadcasts a message that needs no total order.
     func broadcast(_ plan: BroadcastPlan, on handle: RequestHandle) {
         let id = core.nextRequestID()
         clocks.tick()
@@ -250,7 +253,7 @@ final class MessageSender: EnvironmentAccess {
             handle, responder.nativeAPI.render(broadcast: plan, outcome: outcome, context: context))
     }
 
-    /// A logged message is about to be sent: with the clocks, and the snapshots that it comes after.
+    /// Adds the clocks and the preceding global snapshots to a logged message before it is sent.
     func stamped(_ plan: WritePlan) -> WritePlan {
         clocks.tick()
         let stamp = roster.told(clocks.stamp)
@@ -274,27 +277,27 @@ final class MessageSender: EnvironmentAccess {
 }
 
 extension MessagePlan {
-    /// The rung of links that promises what is asked for.
+    /// The link guarantee that provides the requested delivery and ordering.
     fileprivate var rung: LinkRung {
         switch (delivery, ordering) {
         case (.unreliable, _): .fairLoss
         case (.stubborn, _): .stubborn
         case (.reliable, .fifo): .fifo
-        // What is logged does not go over links.
+        // Logged messages do not use links.
         case (.reliable, _), (.logged, _): .perfect
         }
     }
 }
 
 extension BroadcastAbstraction {
-    /// As links call it; what needs the log is none of theirs.
+    /// The link layer's kind. Atomic broadcast has none, because it uses the log.
     fileprivate var kind: BroadcastKind {
         switch self {
         case .bestEffort: .bestEffort
         case .reliable: .reliable
         case .uniform: .uniform
         case .causal: .causal
-        case .atomic: preconditionFailure("what is said in one order goes through the log")
+        case .atomic: preconditionFailure("atomic broadcasts must go through the log")
         }
     }
 }

@@ -1,16 +1,16 @@
-// What this node sent to inboxes over links, and what became of it.
+// Tracks the delivery of the messages that this node sent.
 import API
 import Primitives
 import Store
 
-/// The newest messages that clients had this node send, with what is known of each recipient.
+/// The most recent messages that clients sent through this node, with each recipient's delivery state.
 ///
-/// An object of the node loop's, and of nobody else.
+/// Only the node loop uses it.
 final class Outbox {
-    /// So many are remembered.
+    /// The maximum number of records.
     static let most = 10_000
 
-    /// A part of a message on its way.
+    /// Identifies a message fragment in flight.
     private struct Way: Hashable {
         var peer: NodeID
         var number: UInt64
@@ -23,25 +23,26 @@ final class Outbox {
     }
 
     private var records: [RequestID: MessageRecord] = [:]
-    /// The oldest first; those that are gone are passed over.
+    /// Oldest first. IDs without a record are skipped.
     private var order = FIFO<RequestID>()
     private var ways: [Way: (id: RequestID, place: Int)] = [:]
-    /// Parts that are not acknowledged yet, by recipient; the numbers of stubborn messages stay.
+    /// The unacknowledged fragments, by recipient. Those of stubborn messages stay listed.
     private var open: [RequestID: [Int: [UInt64]]] = [:]
-    /// Logged messages that are in an inbox, by their numbers.
+    /// The logged messages that are still in an inbox, by number.
     private var logged: [UInt64: (id: RequestID, place: Int)] = [:]
     private var kept: [RequestID: [UInt64]] = [:]
     /// The latest message under each idempotency key.
     private var keys: [Key: RequestID] = [:]
-    /// Messages of which somebody wants to know the end.
+    /// The messages whose outcome a client is waiting for.
     private var awaited: Set<RequestID> = []
-    /// Those of them whose state has changed.
+    /// The awaited messages whose state has changed.
     var moved: Set<RequestID> = []
     private(set) var counters: [MessageDelivery: [MessageRecord.State: UInt64]] = [:]
 
     func record(_ id: RequestID) -> MessageRecord? { records[id] }
 
-    /// The message that was sent under a key, unless nobody took it: who was refused may try again.
+    /// Returns the message sent under an idempotency key, unless no recipient accepted it, in which case the
+    /// client may retry.
     func record(under key: String, by user: String? = nil) -> MessageRecord? {
         guard let record = keys[Key(user: user, key: key)].flatMap({ records[$0] }),
             record.recipients.contains(where: { $0.state != .refused && $0.state != .unknown })
@@ -49,7 +50,7 @@ final class Outbox {
         return record
     }
 
-    /// Remembers a message whose recipients stand as it says; the oldest gives way.
+    /// Adds a record, evicting the oldest if necessary.
     func add(_ record: MessageRecord) {
         records[record.id] = record
         if let once = record.once { keys[Key(user: record.user, key: once.key)] = record.id }
@@ -65,21 +66,21 @@ final class Outbox {
         for recipient in record.recipients { count(record.delivery, recipient.state) }
     }
 
-    /// The message goes to this recipient in parts with these numbers.
+    /// Records the fragment numbers under which a message is sent to one recipient.
     func expect(_ numbers: [UInt64], of id: RequestID, to peer: NodeID, place: Int) {
         for number in numbers { ways[Way(peer: peer, number: number)] = (id, place) }
         open[id, default: [:]][place] = numbers
         records[id]?.recipients[place].attempts = 1
     }
 
-    /// A part was sent again, so many times by now.
+    /// Records a fragment's retransmission. `attempts` is the total so far.
     func repeated(_ number: UInt64, attempts: Int, to peer: NodeID) {
         guard let (id, place) = ways[Way(peer: peer, number: number)] else { return }
         let known = records[id]?.recipients[place].attempts ?? 0
         records[id]?.recipients[place].attempts = max(known, attempts)
     }
 
-    /// A part came to its end.
+    /// Records a fragment's final outcome.
     func end(_ number: UInt64, _ outcome: LinkLayer.Outcome, to peer: NodeID, at wall: WallTime) {
         guard let (id, place) = ways.removeValue(forKey: Way(peer: peer, number: number)) else { return }
         switch outcome {
@@ -91,8 +92,8 @@ final class Outbox {
         }
     }
 
-    /// A peer tells what became of a message in an inbox there. Answers the numbers that need not be sent any
-    /// more.
+    /// Records a peer's receipt for a message. Returns the numbers of the fragments that no longer need
+    /// retransmitting.
     func settle(
         _ id: RequestID, _ verdict: Inboxes.Verdict, in inbox: String, of peer: NodeID, at wall: WallTime
     ) -> [UInt64] {
@@ -109,14 +110,14 @@ final class Outbox {
         guard record.delivery == .stubborn, let numbers = open[id]?.removeValue(forKey: place) else {
             return []
         }
-        // Nobody tells the end of what is stopped.
+        // The link reports no outcome for a stopped fragment.
         for number in numbers { ways[Way(peer: peer, number: number)] = nil }
         return numbers
     }
 
     // MARK: Logged messages
 
-    /// A message is in the state, with these numbers in the inboxes of its recipients.
+    /// Adds the record of a logged message, with its number in each recipient's inbox.
     func add(_ record: MessageRecord, _ deliveries: [LoggedDelivery], by user: String? = nil) {
         var record = record
         record.user = user
@@ -128,13 +129,13 @@ final class Outbox {
         }
     }
 
-    /// A logged message is in no inbox any more.
+    /// Records that a logged message has left its inbox.
     func end(logged number: UInt64, wasTaken: Bool, at wall: WallTime) {
         guard let (id, place) = logged.removeValue(forKey: number) else { return }
         move(id, place, to: wasTaken ? .acked : .expired, at: wall)
     }
 
-    /// Those that are in an inbox as far as is known here: the number, the inbox, and until when.
+    /// The logged messages believed to be in an inbox, with their number, inbox and expiry.
     var expectedLogged: [(number: UInt64, inbox: String, until: WallTime)] {
         logged.compactMap { number, at in
             records[at.id].map { (number, $0.recipients[at.place].inbox, $0.until) }
@@ -143,12 +144,12 @@ final class Outbox {
 
     // MARK: Waiting
 
-    /// Somebody wants to know the end of a message.
+    /// Marks a message as awaited by a client.
     func await(_ id: RequestID) { awaited.insert(id) }
 
     func endAwaiting(_ id: RequestID) { awaited.remove(id) }
 
-    /// Parts that are on their way.
+    /// The number of fragments in flight.
     var wayCount: Int { ways.count }
 
     private func move(_ id: RequestID, _ place: Int, to state: MessageRecord.State, at wall: WallTime) {

@@ -20,7 +20,7 @@ final class ParticipantDirectory: EnvironmentAccess {
         self.core = core
     }
 
-    /// The node that keeps an inbox, nil if nobody is called so.
+    /// Returns the node that hosts an inbox; nil if no participant has this name.
     func home(of name: String) -> NodeID? {
         let bare = inboxName(name)
         if let member = roster.member(named: bare) { return member.id }
@@ -36,7 +36,7 @@ final class ParticipantDirectory: EnvironmentAccess {
         return home == roster.own ? .here : .away(node: member.name, url: member.clientURL)
     }
 
-    /// This node and the participants whose home it is.
+    /// The names of this node and of the participants whose home it is.
     var localNames: [String] {
         let participants = core.node.replica.keyspace.participants(limit: .max)
         return [configuration.name]

@@ -54,8 +54,8 @@ final class ParticipantHandler: EnvironmentAccess {
         self.nodeStatus = nodeStatus
     }
 
-    /// Does what is asked of the inbox or the state of a participant whose home this is. Answers false if it
-    /// was refused, or is answered later.
+    /// Handles a request for the inbox or state of a local participant. Returns false if it was rejected or
+    /// gets its response later.
     func serve(
         _ plan: LocalPlan, _ status: inout NodeStatus, on handle: RequestHandle
     ) -> Bool {
@@ -99,8 +99,8 @@ final class ParticipantHandler: EnvironmentAccess {
         return true
     }
 
-    /// Does a step of a participant whose home this is. Whatever could hinder it is looked for before
-    /// anything is done.
+    /// Performs a step of a participant whose home is this node. All preconditions are checked before
+    /// anything changes.
     private func perform(
         _ step: ParticipantStep, on handle: RequestHandle
     ) throws(StepObstacle) -> StepOutcome {
@@ -115,7 +115,7 @@ final class ParticipantHandler: EnvironmentAccess {
         (outcome.stamp, outcome.takenCount) = (roster.told(clocks.stamp), taken.count)
         let trace = tracer.trace(of: handle)
         try check(step, outcome.stamp, trace)
-        // Nothing but what is too long for one datagram is refused here, and reliable messages may be.
+        // Only a message that must fit in one datagram can fail here, and reliable messages need not.
         outcome.sent = step.messages.compactMap {
             try? messageSender.post($0, by: permissions.user(on: handle), trace, outcome.stamp).id
         }
@@ -127,7 +127,7 @@ final class ParticipantHandler: EnvironmentAccess {
         return outcome
     }
 
-    /// Makes sure that all recipients are known, and that links and inboxes have room for all of it.
+    /// Checks that all recipients are known, and that the links and inboxes have capacity for the whole step.
     private func check(_ step: ParticipantStep, _ stamp: Stamp, _ trace: TraceContext?) throws(StepObstacle) {
         var local: [Note] = []
         var lengths: [NodeID: [Int]] = [:]
@@ -153,8 +153,8 @@ final class ParticipantHandler: EnvironmentAccess {
         guard inboxes.hasRoom(for: count) else { throw .noRoom }
     }
 
-    /// What a participant showed at a time. The clocks are set after that time first, so that it stays true:
-    /// what is asked of all participants for one time is consistent.
+    /// Returns a participant's state at a time. The clocks are first advanced past that time, so that the
+    /// result cannot change and reads of all participants at one time are consistent.
     private func state(of name: String, at time: HybridTime) throws(PastGap) -> ParticipantState? {
         do throws(ClockError) {
             try clocks.observe(Stamp(hybrid: time))
@@ -169,13 +169,13 @@ final class ParticipantHandler: EnvironmentAccess {
         return nil
     }
 
-    /// Shows another state of a participant; answers false if there is no room for it.
+    /// Publishes a participant's new state. Returns false if it does not fit.
     private func publishState(_ json: [UInt8], of name: String) -> Bool {
         clocks.tick()
         return inboxes.show(ParticipantState(json: json, time: wall, stamp: clocks.stamp), of: name)
     }
 
-    /// Messages were taken out, or could not be (`code`).
+    /// Completes a removal of logged messages. `code` is the error if it failed.
     func finishRemoval(_ removal: PendingRequest.Taking, count: Int, _ code: ProblemCode?) {
         inboxes.endTaking(removal.numbers, from: removal.inbox)
         if code != nil { inboxes.stir(removal.inbox) }
@@ -189,7 +189,7 @@ final class ParticipantHandler: EnvironmentAccess {
             handle, responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
     }
 
-    /// Begins a stream of an inbox here.
+    /// Starts a stream of a local inbox.
     private func stream(
         _ query: InboxQuery, _ stream: InboxStream, _ traits: RequestTraits, on handle: RequestHandle
     ) {

@@ -11,14 +11,14 @@ struct CertificateMetrics {
     init(_ metrics: inout Metrics) {
         certificateEnd = metrics.gauge(
             "parley_certificate_end_timestamp_seconds",
-            help: "When the node's certificate ends, in seconds since 1970; 0 if it has none.")
+            help: "Expiry of the node's certificate, in seconds since 1970; 0 if it has none.")
         reloadFailed = metrics.gauge(
             "parley_tls_reload_failed",
             help: "1 while changed TLS files are invalid and therefore not in use.")
         crlDue = metrics.gauge(
             "parley_tls_crl_due_timestamp_seconds",
             help: "When the first CRL is due for replacement, in seconds since 1970; 0 if there is none.")
-        // The label is the option, not the path: anybody may read the metrics.
+        // The label is the option name, not the path, because the metrics may be public.
         let family = metrics.family(
             "parley_tls_expiry_timestamp_seconds", .gauge,
             help: "Earliest expiry of each kind in each TLS file, in seconds since 1970; 0 if there is none.",

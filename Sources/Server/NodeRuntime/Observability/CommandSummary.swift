@@ -1,7 +1,7 @@
 import Store
 
 extension Command {
-    /// What the command does, in a few words, for people who look at the log.
+    /// A short human-readable description of the command, for log listings.
     var summary: String {
         operation.summary
     }
@@ -22,7 +22,7 @@ extension Store.Operation {
                 + "\(transaction.otherwise?.count ?? 0) operations"
         case .leasedPut(let key, let value, _, _, _): "put \(text(key)) (\(value.count) bytes) under a lease"
         case .coordinate(.announce(let said)):
-            "say \(said.body.count) bytes to all nodes on channel '\(said.channel)'"
+            "broadcast \(said.body.count) bytes to all nodes on channel '\(said.channel)'"
         case .coordinate(let command): "\(command)"
         case .typed(let type, let operation): "\(operation.summary) as \(type)"
         case .fenced(let fences, let operation):

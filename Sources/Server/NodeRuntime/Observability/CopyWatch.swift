@@ -1,29 +1,28 @@
 import Consensus
 import Primitives
 
-/// Whose copy of the log is behind: what this node sees as the leader, and what others say of themselves and
-/// of each other.
+/// Tracks which replicas lag, from this node's own view as leader and from its peers' reports.
 struct CopyWatch {
-    /// How long a copy may lack something that is committed without being called behind.
+    /// How long a replica may lack a committed entry before it counts as lagging.
     static let patience = Instant.Span.seconds(2)
-    /// How long it counts what another node said.
+    /// How long a peer's report stays valid.
     static let memory = Instant.Span.seconds(2)
 
-    /// What was committed at a time.
+    /// The commit index at a point in time.
     private struct Mark {
         var commit: LogIndex
         var time: Instant
-        /// The time of the last mark that the peer has reached; nil if it has reached none yet.
+        /// The time of the last sample that the peer has reached; nil if it has reached none yet.
         var reached: Instant?
     }
 
-    /// On the leader: what each peer is to reach next.
+    /// On the leader: the sample that each peer must reach next.
     private var marks: [NodeID: Mark] = [:]
-    /// On the leader: who does not.
+    /// On the leader: the lagging peers.
     private(set) var late: Set<NodeID> = []
     private var heard: [NodeID: (late: [NodeID], until: Instant)] = [:]
 
-    /// Looks at how far the peers of a leader are; elsewhere there are none.
+    /// Updates the lag of the leader's peers. `peers` is empty on other nodes.
     mutating func look(at peers: [PeerView], commit: LogIndex, now: Instant) {
         guard !peers.isEmpty || !marks.isEmpty else { return }
         let known = marks
@@ -38,29 +37,29 @@ struct CopyWatch {
         }
     }
 
-    /// How old the copy of a leader's peer is; nil if it has not been current since that leads.
+    /// Returns the age of a peer's replica; nil if it has not been current since this node became leader.
     func age(of peer: PeerView, commit: LogIndex, now: Instant) -> Instant.Span? {
         peer.match >= commit ? .zero : marks[peer.id]?.reached.map { now - $0 }
     }
 
-    /// Takes in what a request of another node says behind its path.
+    /// Records the lagging nodes listed in the query string of a peer's request.
     mutating func hear(_ query: [UInt8], from node: NodeID, at now: Instant) {
         guard !query.isEmpty || !heard.isEmpty else { return }
         let late = Self.late(in: query)
         heard[node] = late.isEmpty ? nil : (late, now + Self.memory)
     }
 
-    /// Who is behind, as far as anybody has said lately.
+    /// Returns the nodes that peers have recently reported as lagging.
     func saidToBeLate(at now: Instant) -> Set<NodeID> {
         heard.values.reduce(into: []) { all, word in if word.until > now { all.formUnion(word.late) } }
     }
 
-    /// As nodes tell it to each other, behind the path of a request; the release before passes over it.
+    /// Encodes the lagging nodes for the query string of peer requests. The previous release ignores it.
     static func remark(on late: Set<NodeID>) -> String {
         "behind=" + late.sorted().map { "\($0.rawValue)" }.joined(separator: ",")
     }
 
-    /// Reads what ``remark(on:)`` wrote, beside other things.
+    /// Parses the output of ``queryParameter(for:)`` from a query string that may have other parameters.
     private static func late(in query: [UInt8]) -> [NodeID] {
         let parts = query.split(separator: UInt8(ascii: "&")).map { String(decoding: $0, as: UTF8.self) }
         guard let part = parts.first(where: { $0.hasPrefix("behind=") }) else { return [] }

@@ -1,39 +1,39 @@
-// Streams that follow what a node writes down.
+// Streams that follow a node's in-memory logs.
 import API
 import Primitives
 import WatchProtocol
 
-/// Something that a node writes down line by line, forgets again, and lets streams follow.
+/// A bounded in-memory log that streams can follow.
 protocol FollowedLog: AnyObject {
-    /// Which lines a stream is to be told.
+    /// Selects the records for a stream.
     associatedtype Query
 
     static var topic: StreamTopic { get }
-    /// The place of the last line; each has a greater one than those before.
+    /// The position of the last record. Positions are strictly increasing.
     var placed: UInt64 { get }
-    /// Up to which place lines that the query asks for were forgotten.
+    /// Returns the position up to which matching records were dropped.
     func dropped(_ query: Query) -> UInt64
-    /// Up to `most` lines after a place, and about so many bytes.
+    /// Returns up to `limit` lines after a position, stopping at about `bytes` bytes.
     func piece(
         _ query: Query, after place: UInt64, most: Int, bytes: Int, _ format: WatchFormat, _ api: NativeAPI
     ) -> LogPiece
 }
 
-/// Some lines for a stream.
+/// A batch of lines for a stream.
 struct LogPiece {
     var lines: [UInt8] = []
     var count = 0
-    /// Where the stream is now.
+    /// The stream's position after these lines.
     var place: UInt64
-    /// Whether there is more already.
+    /// Whether more lines are already available.
     var isBehind: Bool
 
     init(lines: [UInt8] = [], count: Int = 0, place: UInt64, isBehind: Bool) {
         (self.lines, self.count, self.place, self.isBehind) = (lines, count, place, isBehind)
     }
 
-    /// The lines of records that were found, and about so many bytes; `isCut` says that there are more, and
-    /// `placed` how far the log is.
+    /// Renders the found records, stopping at about `bytes` bytes. `isCut` means that more records match;
+    /// `lastPosition` is the end of the log.
     init<Record>(
         _ found: (records: [Record], isCut: Bool), upTo placed: UInt64, bytes: Int,
         _ id: (Record) -> TransitionID, _ line: (Record) -> [UInt8]
@@ -50,19 +50,19 @@ struct LogPiece {
     }
 }
 
-/// A stream that follows a log. It keeps no lines: only how far it is.
+/// A stream that follows a log. It stores only its position, not the lines.
 final class LogSource<Log: FollowedLog>: StreamSource {
     private let log: Log
     private let query: Log.Query
     private let format: WatchFormat
     private let api: NativeAPI
     private var place: UInt64
-    /// It has to be told that it may have missed some.
+    /// Whether the client must be told that it may have missed records.
     private var hasMissed: Bool
-    /// Nothing was told yet, so nothing that went before can have been missed.
+    /// True until the first read. Records dropped before then do not count as missed.
     private var isNew = true
 
-    /// Begins after `start`, and says so if it is not known what came after what the client knows.
+    /// Starts after `start`. If that position is unknown, the client is told that it may have missed records.
     init(
         _ log: Log, _ query: Log.Query, after start: (place: UInt64, isKnown: Bool), _ format: WatchFormat,
         _ api: NativeAPI
@@ -76,7 +76,7 @@ final class LogSource<Log: FollowedLog>: StreamSource {
     func next(most: Int) -> StreamPiece {
         defer { isNew = false }
         guard hasMissed || place < log.placed else { return StreamPiece() }
-        // What was forgotten while the stream was not read.
+        // Records were dropped while the client was not reading.
         if !isNew, place < log.dropped(query) { hasMissed = true }
         let found = log.piece(
             query, after: place, most: min(64, most), bytes: Streams.unsent, format, api)

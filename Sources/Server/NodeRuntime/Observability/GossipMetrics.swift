@@ -1,10 +1,10 @@
-// What is counted of datagrams, and of the opinions that come of them.
+// Metrics for datagrams, gossip membership and clocks.
 import API
 import Gossip
 import Links
 import Telemetry
 
-/// The series of the datagrams and the membership.
+/// The datagram and gossip membership metrics.
 struct GossipMetrics {
     private let datagrams: [Metrics.Counter]
     private let refused: Metrics.Family
@@ -13,21 +13,25 @@ struct GossipMetrics {
 
     init(_ metrics: inout Metrics) {
         datagrams = [
-            metrics.counter("parley_datagrams_sent_total", help: "Datagrams that the kernel took."),
+            metrics.counter("parley_datagrams_sent_total", help: "Datagrams sent."),
             metrics.counter(
                 "parley_datagrams_unsent_total",
-                help: "Datagrams that the kernel did not take, or whose receiver's address is not known."),
-            metrics.counter("parley_datagrams_received_total", help: "Datagrams that were taken."),
+                help:
+                    """
+                    Datagrams not sent because the kernel rejected them or the receiver's address is unknown.
+                    """
+            ),
+            metrics.counter("parley_datagrams_received_total", help: "Datagrams received and accepted."),
         ]
         refused = metrics.family(
-            "parley_datagrams_refused_total", .counter, help: "Datagrams that were dropped, by the reason.",
+            "parley_datagrams_refused_total", .counter, help: "Datagrams received and dropped, by reason.",
             labels: ["reason"])
         for reason in DatagramRefusal.allCases { _ = metrics.counter(in: refused, [reason.rawValue]) }
         events = metrics.family(
             "parley_membership_total", .counter,
-            help: "What happened as members were probed, by what it was.", labels: ["event"])
+            help: "Gossip membership events, by kind.", labels: ["event"])
         members = metrics.family(
-            "parley_members", .gauge, help: "The other nodes, by what this one believes of them.",
+            "parley_members", .gauge, help: "Other nodes, by their state in this node's gossip view.",
             labels: ["state"])
     }
 
@@ -47,7 +51,7 @@ struct GossipMetrics {
     }
 }
 
-/// The series of the node's clock.
+/// The clock metrics.
 struct ClockMetrics {
     private let isWrong: Metrics.Gauge
     private let correction: Metrics.Gauge
@@ -55,11 +59,14 @@ struct ClockMetrics {
 
     init(_ metrics: inout Metrics) {
         isWrong = metrics.gauge(
-            "parley_clock_wrong", help: "1 if the machine's clock is far from what most nodes agree on.")
+            "parley_clock_wrong",
+            help: "1 if the machine's clock is far from the time that a majority of nodes agree on.")
         correction = metrics.gauge(
-            "parley_clock_correction_seconds", help: "What is added to the machine's clock because of that.")
+            "parley_clock_correction_seconds",
+            help: "Offset added to the machine's clock to match the majority's time.")
         refused = metrics.counter(
-            "parley_clock_refused_total", help: "Hybrid times of peers that were too far ahead to follow.")
+            "parley_clock_refused_total",
+            help: "Hybrid timestamps from peers that were rejected for being too far ahead.")
     }
 
     func set(_ watch: ClockWatch, in metrics: inout Metrics) {

@@ -1,10 +1,9 @@
-// What is counted of links, of what is said over them to all nodes, and of events.
 import API
 import Gossip
 import Links
 import Telemetry
 
-/// The series of the links, the broadcasts and the events.
+/// The metrics of links, broadcasts and events.
 struct LinkMetrics {
     private let messages: Metrics.Family
     private let payloads: Metrics.Family
@@ -14,17 +13,18 @@ struct LinkMetrics {
 
     init(_ metrics: inout Metrics) {
         messages = metrics.family(
-            "parley_link_messages_total", .counter, help: "Messages over links, by rung and what happened.",
+            "parley_link_messages_total", .counter,
+            help: "Link messages, by delivery guarantee (rung) and event.",
             labels: ["rung", "event"])
         payloads = metrics.family(
-            "parley_link_payloads_total", .counter, help: "Payloads of links, by what happened.",
+            "parley_link_payloads_total", .counter, help: "Link datagram payloads, by event.",
             labels: ["event"])
         events = metrics.family(
-            "parley_events_total", .counter, help: "Events that spread by gossip, by what happened.",
+            "parley_events_total", .counter, help: "Gossiped events, by outcome.",
             labels: ["event"])
         sent = metrics.family(
             "parley_messages_total", .counter,
-            help: "Messages from this node to inboxes, by what was promised and how far they came.",
+            help: "Messages from this node to inboxes, by delivery guarantee and result.",
             labels: ["delivery", "result"])
         for delivery in MessageDelivery.allCases {
             for state in MessageRecord.State.allCases {
@@ -32,7 +32,7 @@ struct LinkMetrics {
             }
         }
         broadcasts = metrics.family(
-            "parley_broadcasts_total", .counter, help: "Messages to all nodes, by what happened.",
+            "parley_broadcasts_total", .counter, help: "Broadcast messages, by event.",
             labels: ["event"])
     }
 

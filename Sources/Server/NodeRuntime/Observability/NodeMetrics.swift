@@ -12,7 +12,7 @@ import Telemetry
 import WatchProtocol
 import Watches
 
-/// What the node counts. Belongs to the node loop; nothing here is shared.
+/// The node's metrics. Only the node loop uses them, so they need no synchronization.
 final class NodeMetrics {
     private var metrics = Metrics()
     private let requestsFamily: Metrics.Family
@@ -47,13 +47,14 @@ final class NodeMetrics {
     private let faults: FaultMetrics
     private let backups: BackupMetrics
     private var lastLeader: NodeID?
-    /// An entry that is to be committed, and when it was handed to the log: one at a time is measured.
+    /// The entry whose commit latency is being measured, and when it was sent to the log. Only one is
+    /// measured at a time.
     private var timed: (index: LogIndex, since: Instant)?
 
     /// Bytes of the log on disk.
     var logBytes = 0
 
-    /// So much later than it was due a turn may come before it counts as late.
+    /// The event loop delay above which a turn counts as late.
     static let patience = Instant.Span.milliseconds(100)
 
     private struct RouteKey: Hashable {
@@ -73,40 +74,50 @@ final class NodeMetrics {
             labels: ["route", "method", "status"])
         durationFamily = metrics.family(
             "parley_http_request_duration_seconds", .histogram(bounds: Metrics.latencyBounds),
-            help: "Time from a request to its answer.", labels: ["route", "method"])
+            help: "Time from a request to its response.", labels: ["route", "method"])
         forwards = metrics.counter(
-            "parley_forwarded_total", help: "Writes of this node's clients that went to the leader.")
+            "parley_forwarded_total", help: "Writes of this node's clients that were forwarded to the leader."
+        )
         peerRefusals = metrics.counter(
-            "parley_peer_refusals_total", help: "Batches that a peer refused, as of another cluster.")
+            "parley_peer_refusals_total",
+            help: "Message batches that a peer rejected, for example because it belongs to another cluster.")
         syncs = metrics.histogram(
-            "parley_wal_fsync_seconds", help: "Time of one sync of the log.", bounds: Metrics.latencyBounds)
-        persists = metrics.counter("parley_wal_persists_total", help: "Groups of entries handed to the log.")
-        entries = metrics.counter("parley_wal_entries_total", help: "Entries handed to the log.")
-        leaderChanges = metrics.counter("parley_raft_leader_changes_total", help: "Changes of leader seen.")
-        elections = metrics.counter("parley_raft_elections_total", help: "Elections that this node began.")
+            "parley_wal_fsync_seconds", help: "Duration of each sync of the write-ahead log.",
+            bounds: Metrics.latencyBounds)
+        persists = metrics.counter(
+            "parley_wal_persists_total", help: "Batches of entries submitted to the write-ahead log.")
+        entries = metrics.counter(
+            "parley_wal_entries_total", help: "Entries submitted to the write-ahead log.")
+        leaderChanges = metrics.counter(
+            "parley_raft_leader_changes_total", help: "Leader changes seen by this node.")
+        elections = metrics.counter("parley_raft_elections_total", help: "Elections started by this node.")
         checkpoints = metrics.counter("parley_checkpoints_total", help: "Checkpoints written.")
         checkpointDamages = metrics.counter(
             "parley_checkpoints_damaged_total",
             help: "Checkpoints found damaged on disk when they were read for a peer.")
         checkpointBytes = metrics.gauge("parley_checkpoint_bytes", help: "Size of the newest checkpoint.")
         checkpointSeconds = metrics.gauge(
-            "parley_checkpoint_seconds", help: "How long the newest checkpoint took.")
+            "parley_checkpoint_seconds", help: "Time taken to write the newest checkpoint.")
         peerBytesSent = metrics.counter(
             "parley_peer_sent_bytes_total", help: "Bytes sent to peers in requests.")
         unknownOutcomes = metrics.counter(
-            "parley_outcome_unknown_total", help: "Writes whose outcome was unknown when they were answered.")
+            "parley_outcome_unknown_total",
+            help: "Writes whose outcome was unknown when the response was sent.")
         audited = metrics.counter(
-            "parley_audit_records_total", help: "Changes and refusals that were written down.")
+            "parley_audit_records_total", help: "Audit records of changes and rejections.")
         auditLost = metrics.counter(
-            "parley_audit_lost_total", help: "Changes and refusals that the file of --audit-log lacks.")
+            "parley_audit_lost_total",
+            help: "Audit records that could not be written to the --audit-log file.")
         commits = metrics.histogram(
-            "parley_raft_commit_seconds", help: "On the leader: time from an entry to its commitment.",
+            "parley_raft_commit_seconds",
+            help: "On the leader: time from appending an entry to committing it.",
             bounds: Metrics.latencyBounds)
-        expiredLeases = metrics.counter("parley_leases_expired_total", help: "Leases that nobody renewed.")
+        expiredLeases = metrics.counter(
+            "parley_leases_expired_total", help: "Leases that expired without being renewed.")
         late = metrics.gauge(
             in: metrics.family(
                 "parley_late_seconds_total", .total,
-                help: "How much too late the node turned to what was due, where it was over 0.1 s."))
+                help: "Total event loop delay in seconds, counting only delays over 0.1 s."))
         certificates = CertificateMetrics(&metrics)
         consistency = ConsistencyMetrics(&metrics)
         watches = WatchMetrics(&metrics)
@@ -118,7 +129,7 @@ final class NodeMetrics {
         status = StatusMetrics(&metrics)
         faults = FaultMetrics(&metrics)
         backups = BackupMetrics(&metrics)
-        // What clients use most is there from the start: an error that is the first of its kind must count.
+        // Register the most common routes at startup, so that a rate query sees their first error.
         for route in RoutePlace.all where Self.usual.contains(route.entry.pattern) {
             _ = register(RouteKey(route: route, method: route.entry.method, status: 200))
         }
@@ -131,48 +142,48 @@ final class NodeMetrics {
         consistency.set(figures, count: count, reason, in: &metrics)
     }
 
-    /// Notes what the node thinks of the others.
+    /// Records the gossip membership metrics.
     func note(_ status: GossipStatus) { gossip.set(status, in: &metrics) }
 
-    /// Notes whether the node's clock can be believed.
+    /// Records the clock metrics.
     func note(_ watch: ClockWatch) { clock.set(watch, in: &metrics) }
 
-    /// Notes what went over links.
+    /// Records the link, event and message metrics.
     func note(_ layer: LinkLayer, _ events: EventLayer, _ outbox: Outbox) {
         ladder.set(layer, in: &metrics)
         ladder.set(outbox, in: &metrics)
         ladder.set(events, in: &metrics)
     }
 
-    /// Notes how much there is of what is agreed upon, and what the process takes.
+    /// Records the size of the coordination state and the process's resource usage.
     func note(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
 
-    /// Notes what memory is used for.
+    /// Records the memory usage by category.
     func note(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
 
-    /// Notes how the watches stand.
+    /// Records the watch metrics.
     func note(_ table: WatchTable, _ streams: Streams, _ seats: SeatLines) {
         watches.set(table, streams, seats, in: &metrics)
     }
 
-    /// Notes which faults act, and what they did.
+    /// Records the fault injection metrics.
     func note(_ table: FaultTable) { faults.set(table, in: &metrics) }
 
     /// Records when certificates and CRLs expire.
     func note(_ secrets: ServerSecrets) { certificates.set(secrets, in: &metrics) }
 
-    /// Notes how the backups are that the node keeps.
+    /// Records the scheduled backup metrics.
     func note(_ clock: BackupClock, since start: Instant, at now: Instant) {
         backups.set(clock, since: start, at: now, in: &metrics)
     }
 
-    /// Notes how much was written down of who asked for what, and how much of that the file lacks.
+    /// Records the numbers of audit records written and lost.
     func note(_ trail: AuditTrail, _ file: AuditFile?) {
         metrics.set(audited, to: trail.placed)
         metrics.set(auditLost, to: file?.lost ?? 0)
     }
 
-    /// A request was answered, or its answer has begun.
+    /// Records a request whose response was sent or has started.
     func answered(_ request: RequestUnderWay, _ status: Int, at now: Instant) {
         if status == 504 { metrics.increment(unknownOutcomes) }
         let key = RouteKey(route: request.asked.route, method: request.asked.method, status: status)
@@ -194,23 +205,23 @@ final class NodeMetrics {
         return new
     }
 
-    /// Writes of this node's clients went to the leader.
+    /// Counts writes that were forwarded to the leader.
     func forwarded(_ count: Int) { metrics.increment(forwards, by: UInt64(count)) }
 
-    /// A peer refused a batch.
+    /// Counts a batch that a peer rejected.
     func peerRefused() { metrics.increment(peerRefusals) }
 
-    /// Entries go to the log; if this node leads, they are new.
+    /// Counts entries submitted to the log and, on the leader, starts timing their commit.
     func persisting(_ persist: Persist, leads: Bool, at now: Instant) {
         if leads, timed == nil, let last = persist.entries.last { timed = (last.index, now) }
         metrics.increment(persists)
         metrics.increment(entries, by: UInt64(persist.entries.count))
     }
 
-    /// Whether it is of interest how far entries are committed.
+    /// Whether a commit latency measurement is in progress.
     var isTimingCommit: Bool { timed != nil }
 
-    /// Everything up to this entry is committed.
+    /// Ends the commit latency measurement if `index` includes its entry.
     func committed(_ index: LogIndex, at now: Instant) {
         guard let entry = timed, entry.index <= index else { return }
         metrics.observe((now - entry.since).seconds, in: commits)
@@ -219,7 +230,7 @@ final class NodeMetrics {
 
     func synced(_ span: Instant.Span) { metrics.observe(span.seconds, in: syncs) }
 
-    /// A turn came so much later than it was due.
+    /// Records an event loop delay.
     func wasLate(by span: Instant.Span) { metrics.add(span.seconds, to: late) }
 
     func stepped(_ step: CoordinationStep) {
@@ -235,7 +246,7 @@ final class NodeMetrics {
         }
     }
 
-    /// A checkpoint that a peer wants was found damaged.
+    /// Counts a checkpoint that was found damaged when it was read for a peer.
     func foundDamagedCheckpoint() { metrics.increment(checkpointDamages) }
 
     func checkpointed(bytes: Int, took: Instant.Span) {

@@ -2,7 +2,7 @@ import API
 import Store
 import WatchProtocol
 
-/// The transitions that one caller may read, by its permissions at the time each piece is sent.
+/// The transitions that one caller may read, filtered by its permissions at the time each chunk is sent.
 final class ReadableTransitions: FollowedLog {
     static let topic = StreamTopic.transitions
 

@@ -24,7 +24,7 @@ final class ReplicaLagTracker: EnvironmentAccess {
 
     var reportedByPeers: Set<NodeID> { copies.saidToBeLate(at: now) }
 
-    /// Who is behind or has no vote, as far as this node knows.
+    /// The nodes that are lagging or have no vote, as far as this node knows.
     var laggingNodes: Set<NodeID> {
         let lagging = copies.late.union(reportedByPeers)
         return core.eligibility.founding == nil ? lagging : lagging.union([roster.own])

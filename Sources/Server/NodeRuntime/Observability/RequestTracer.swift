@@ -9,11 +9,11 @@ import Replication
 /// Creates this node's spans for requests that carry a W3C trace context, and logs them.
 final class RequestTracer: LoopComponent {
     let environment: NodeEnvironment
-    /// The requests under way that have a trace.
+    /// The traced requests in flight.
     private var traced: [RequestHandle: TracedRequest] = [:]
-    /// Makes this node's spans.
+    /// Generates this node's span IDs.
     private var spans = SeededGenerator(seed: Entropy.seed())
-    /// When a traced request was last worth a warning.
+    /// When a traced request last caused a warning.
     private var lastWarning = Instant.zero
 
     init(environment: NodeEnvironment) {
@@ -46,10 +46,10 @@ final class RequestTracer: LoopComponent {
         return message
     }
 
-    /// At most so often is a traced request worth a warning: clients must not be able to flood the log.
+    /// The minimum time between warnings about traced requests, so that clients cannot flood the log.
     private static var minWarningInterval: Instant.Span { .milliseconds(10) }
 
-    /// Tells the caller of a traced request, and the log, how it went.
+    /// Adds the trace to a traced request's response and logs the result.
     func endTrace(of handle: RequestHandle, _ response: inout Response, using native: NativeAPI) {
         guard !traced.isEmpty, let request = traced.removeValue(forKey: handle) else { return }
         native.add(request.trace, to: &response)
@@ -63,7 +63,7 @@ final class RequestTracer: LoopComponent {
         report(.request(event))
     }
 
-    /// As the leader, this node took a traced write from a follower, or refused it.
+    /// Logs that this node, as leader, accepted or rejected a traced write from a follower.
     func logForwardedWrite(
         _ id: RequestID, _ trace: TraceContext, from peer: NodeID, _ reason: ForwardRefusal.Reason?
     ) {

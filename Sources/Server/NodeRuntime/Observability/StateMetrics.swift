@@ -3,20 +3,19 @@ import Primitives
 import Store
 import Telemetry
 
-/// How much there is of what is agreed upon, and what the process takes, under the names that exporters of
-/// processes have in common.
+/// Metrics for the size of the coordination state, and the standard Prometheus process metrics.
 struct StateMetrics {
     private let tasks, holders, waiters: Metrics.Family
     private let totals: [Metrics.Gauge]
     private let processorSeconds, descriptors, descriptorLimit, residentBytes: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
-        tasks = metrics.family("parley_tasks", .gauge, help: "Tasks, by their state.", labels: ["state"])
+        tasks = metrics.family("parley_tasks", .gauge, help: "Tasks, by state.", labels: ["state"])
         holders = metrics.family(
-            "parley_claim_holders", .gauge, help: "Who holds locks, elections and semaphores.",
+            "parley_claim_holders", .gauge, help: "Holders of locks, elections and semaphores.",
             labels: ["kind"])
         waiters = metrics.family(
-            "parley_claim_waiters", .gauge, help: "Who waits for locks, elections and semaphores.",
+            "parley_claim_waiters", .gauge, help: "Waiters for locks, elections and semaphores.",
             labels: ["kind"])
         var totals: [Metrics.Gauge] = []
         for total in Keyspace().coordination.totals {
@@ -24,11 +23,12 @@ struct StateMetrics {
         }
         self.totals = totals
         processorSeconds = metrics.gauge(
-            in: metrics.family("process_cpu_seconds_total", .total, help: "Time on processors."))
-        descriptors = metrics.gauge("process_open_fds", help: "Open descriptors.")
-        descriptorLimit = metrics.gauge("process_max_fds", help: "How many descriptors may be open.")
+            in: metrics.family(
+                "process_cpu_seconds_total", .total, help: "Total user and system CPU time in seconds."))
+        descriptors = metrics.gauge("process_open_fds", help: "Open file descriptors.")
+        descriptorLimit = metrics.gauge("process_max_fds", help: "Maximum number of open file descriptors.")
         residentBytes = metrics.gauge(
-            "process_resident_memory_bytes", help: "Memory, with what the kernel can take back.")
+            "process_resident_memory_bytes", help: "Resident memory in bytes, including reclaimable pages.")
     }
 
     func set(_ coordination: Coordination, in metrics: inout Metrics) {

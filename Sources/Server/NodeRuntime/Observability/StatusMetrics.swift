@@ -1,19 +1,18 @@
-// What a node knows of itself, its clients and the other nodes, in figures. They are taken when somebody asks
-// for the metrics, and cost nothing before.
+// Metrics for the node, its clients and its peers. They are sampled only when the metrics are scraped.
 import API
 import HTTPServer
 import Primitives
 import Telemetry
 
-/// The series of a node's state and of its server.
+/// The metrics of a node's state and its HTTP server.
 struct StatusMetrics {
-    /// What the figures are taken from.
+    /// The values from which the metrics are computed.
     struct Look {
         var status: NodeStatus
         var server: HTTPServer.Counters
-        /// Connections that are open, and that may be.
+        /// The number of open connections, and their limit.
         var connections, connectionLimit: Int
-        /// Requests that wait for the replica, and answers that are held back.
+        /// The number of requests that wait for the replica, and of those that wait for an event.
         var requests, waiters: Int
     }
 
@@ -21,18 +20,19 @@ struct StatusMetrics {
 
     private static let figures: [Figure] = [
         ("parley_raft_term", "The node's term.", { Double($0.status.term.rawValue) }),
-        ("parley_raft_is_leader", "1 if this node leads.", { $0.status.role == .leader ? 1 : 0 }),
+        ("parley_raft_is_leader", "1 if this node is the leader.", { $0.status.role == .leader ? 1 : 0 }),
         ("parley_raft_has_leader", "1 if this node knows a leader.", { $0.status.leader == nil ? 0 : 1 }),
         ("parley_raft_commit_index", "Last committed entry.", { Double($0.status.commitIndex.rawValue) }),
         ("parley_raft_applied_index", "Last applied entry.", { Double($0.status.appliedIndex.rawValue) }),
         ("parley_raft_last_index", "Last entry of the log.", { Double($0.status.lastIndex.rawValue) }),
-        ("parley_voters", "Nodes that have a vote.", { Double($0.status.voters.count) }),
+        ("parley_voters", "Voting members.", { Double($0.status.voters.count) }),
         (
-            "parley_voters_alive", "Nodes that have a vote and answer, as this one sees it.",
+            "parley_voters_alive", "Voting members that are reachable from this node.",
             { Double($0.status.livingVoters) }
         ),
         (
-            "parley_fault_tolerance", "How many more nodes may fail before there is no majority.",
+            "parley_fault_tolerance",
+            "Number of further node failures that the cluster can survive without losing its quorum.",
             { Double($0.status.faultTolerance) }
         ),
         ("parley_store_revision", "The store's revision.", { Double($0.status.revision.rawValue) }),
@@ -42,7 +42,7 @@ struct StatusMetrics {
         ("parley_wal_bytes", "Bytes of the log on disk.", { Double($0.status.logBytes) }),
         ("parley_http_connections", "Open connections.", { Double($0.connections) }),
         (
-            "parley_http_connections_limit", "How many connections may be open.",
+            "parley_http_connections_limit", "Maximum number of open connections.",
             { Double($0.connectionLimit) }
         ),
         (
@@ -50,17 +50,21 @@ struct StatusMetrics {
             { Double($0.server.accepted) }
         ),
         (
-            "parley_http_connections_refused_total", "Connections for which there was no place.",
+            "parley_http_connections_refused_total",
+            "Connections rejected because the connection limit was reached.",
             { Double($0.server.refused) }
         ),
         ("parley_requests_pending", "Requests that wait for the replica.", { Double($0.requests) }),
-        ("parley_waiters", "Answers that are held back.", { Double($0.waiters) }),
+        (
+            "parley_waiters", "Requests that wait for an event, such as long polls and lock waits.",
+            { Double($0.waiters) }
+        ),
         ("parley_storage_short", "1 if the disk is full.", { $0.status.isShortOfSpace ? 1 : 0 }),
         (
-            "parley_memory_short", "1 if a node has too little memory for writes that need room.",
+            "parley_memory_short", "1 if a node has too little memory to accept writes that add data.",
             { $0.status.checks.contains { $0.name == "memory" && !$0.isPassing } ? 1 : 0 }
         ),
-        ("parley_uptime_seconds", "Age of the process.", { $0.status.uptime.seconds }),
+        ("parley_uptime_seconds", "Time since the process started.", { $0.status.uptime.seconds }),
         (
             "parley_http_received_bytes_total", "Bytes read from clients and peers.",
             { Double($0.server.bytesReceived) }
@@ -69,7 +73,7 @@ struct StatusMetrics {
             "parley_http_sent_bytes_total", "Bytes written to clients and peers.",
             { Double($0.server.bytesSent) }
         ),
-        // As the first release called them.
+        // The names used by the first release.
         (
             "parley_http_received_bytes", "The same as parley_http_received_bytes_total.",
             { Double($0.server.bytesReceived) }
@@ -79,10 +83,10 @@ struct StatusMetrics {
             { Double($0.server.bytesSent) }
         ),
         (
-            "parley_memory_bytes", "Memory in use, without what the kernel can take back.",
+            "parley_memory_bytes", "Memory in use, excluding reclaimable pages.",
             { Double($0.status.memoryBytes) }
         ),
-        ("parley_memory_limit_bytes", "Memory that the node may have.", { Double($0.status.memoryLimit) }),
+        ("parley_memory_limit_bytes", "The node's memory limit.", { Double($0.status.memoryLimit) }),
     ]
 
     private let gauges: [Metrics.Gauge]
@@ -104,10 +108,10 @@ struct StatusMetrics {
     }
 }
 
-/// The series of the other nodes.
+/// The per-peer metrics.
 private struct PeerMetrics {
     private let sent, received, failed, roundTrip, lag, isBehind: Metrics.Family
-    /// As the first release called them.
+    /// The names used by the first release.
     private let oldSent, oldReceived, oldFailed: Metrics.Family
     private var known: Set<String> = []
 
@@ -117,19 +121,21 @@ private struct PeerMetrics {
         }
         sent = family("parley_peer_messages_sent_total", .total, "Messages sent, by peer.")
         received = family("parley_peer_messages_received_total", .total, "Messages received, by peer.")
-        failed = family("parley_peer_requests_failed_total", .total, "Requests without an answer, by peer.")
+        failed = family(
+            "parley_peer_requests_failed_total", .total, "Requests that got no response, by peer.")
         func former(_ name: String) -> Metrics.Family {
             family(name, .gauge, "The same as \(name)_total.")
         }
         oldSent = former("parley_peer_messages_sent")
         oldReceived = former("parley_peer_messages_received")
         oldFailed = former("parley_peer_requests_failed")
-        roundTrip = family("parley_peer_rtt_seconds", .gauge, "Smoothed time of a request, by peer.")
+        roundTrip = family(
+            "parley_peer_rtt_seconds", .gauge, "Smoothed round-trip time of a request, by peer.")
         lag = family(
             "parley_peer_lag_entries", .gauge, "On the leader: entries that a peer does not have yet.")
         isBehind = family(
             "parley_peer_behind", .gauge,
-            "1 if a peer lacks what was committed over two seconds ago, or has no vote yet.")
+            "1 if a peer lacks entries committed over two seconds ago, or has no vote yet.")
     }
 
     mutating func set(_ status: NodeStatus, in metrics: inout Metrics) {
@@ -148,7 +154,7 @@ private struct PeerMetrics {
             metrics.set(metrics.gauge(in: lag, [link.name]), to: member?.lagEntries ?? 0)
             metrics.set(metrics.gauge(in: isBehind, [link.name]), to: member?.isBehind == true ? 1 : 0)
         }
-        // Of who has left the cluster nothing may go on to be wrong.
+        // Reset the gauges of removed members, so that their alerts clear.
         let present = Set(status.links.map(\.name))
         for name in known.subtracting(present) {
             for family in [roundTrip, lag, isBehind] { metrics.set(metrics.gauge(in: family, [name]), to: 0) }
@@ -158,6 +164,6 @@ private struct PeerMetrics {
 }
 
 extension Instant.Span {
-    /// As metrics tell it.
+    /// The duration in seconds.
     var seconds: Double { Double(nanoseconds) / 1e9 }
 }

@@ -78,7 +78,7 @@ final class StatusReporter: EnvironmentAccess {
         return status
     }
 
-    /// Why this node's state may not be the cluster's: the checks of `/readyz` that can mean that.
+    /// The first failing `/readyz` check that means that this node's state may be stale.
     var reasonNotCurrent: String? {
         status().checks.first {
             !$0.isPassing && $0.probes.contains(.readyz) && !["disk", "vote", "draining"].contains($0.name)
@@ -86,8 +86,8 @@ final class StatusReporter: EnvironmentAccess {
     }
 }
 
-/// What questions about the node are answered from: copied out of its loop once, since the compiler follows
-/// each use of a part of a noncopyable value, and took minutes for so many.
+/// A copy of the loop's state for status requests. It is copied once because the compiler tracks each use of
+/// a part of a noncopyable value, which took minutes for this many.
 private struct NodeView {
     let node: Node
     let configuration: NodeConfiguration
@@ -98,12 +98,12 @@ private struct NodeView {
     let isStopping: Bool
     /// Why the node has no vote; nil if it has one.
     let missingVote: String?
-    /// Whether it belongs to the cluster no more.
+    /// Whether the node was removed from the cluster.
     let isRemoved: Bool
-    /// Why writes that need room are refused; nil if they are not.
+    /// Why writes that add data are rejected; nil if they are accepted.
     let shortage: Shortage?
     let copies: CopyWatch
-    /// Who is behind or has no vote.
+    /// The nodes that are lagging or have no vote.
     let late: Set<NodeID>
 
     func status(
@@ -206,8 +206,8 @@ private struct NodeView {
         }
     }
 
-    /// A node that was not heard for an election timeout is suspect, for three of them dead. Followers don't
-    /// talk to each other all the time, so they only count what fails.
+    /// A peer is suspect after two minimum election timeouts of silence, and dead after six. Followers rarely
+    /// contact each other, so between them only failed requests count.
     private func aliveness(of link: PeerLink) -> NodeStatus.Member.Alive {
         let hears = node.replica.raft.role == .leader || roster.name(of: link.id) == leaderHint?.name
         guard hears || link.isFailing else { return .alive }
@@ -239,10 +239,10 @@ private struct NodeView {
             .init(
                 name: "disk", probes: [.readyz],
                 isPassing: !node.replica.isShortOfSpace && !node.replica.isStalled,
-                reason: node.replica.isStalled ? "the disk does not answer" : "the disk is full"),
+                reason: node.replica.isStalled ? "the disk is not responding" : "the disk is full"),
             .init(
                 name: "memory", probes: [], isPassing: shortage?.kind != .memory,
-                reason: shortage?.words ?? "there is enough"),
+                reason: shortage?.words ?? "there is enough memory"),
             .init(
                 name: "member", probes: [.readyz], isPassing: !isRemoved,
                 reason: "it was removed from the cluster"),
@@ -265,7 +265,7 @@ private struct NodeView {
                 reason: "\(behind) committed entries are not applied"),
             .init(
                 name: "clock", probes: [], isPassing: !isClockWrong,
-                reason: "this machine's clock is far from what most of the nodes agree on"),
+                reason: "this machine's clock is far from the time that a majority of nodes agree on"),
             .init(
                 name: "draining", probes: [.readyz], isPassing: !isStopping, reason: "the node is stopping"),
         ]

@@ -1,5 +1,5 @@
-// Traces of the callers' (W3C Trace Context), from a request to its answer. They are kept beside the
-// requests, by connection, so that a request without one costs a look into an empty table.
+// W3C Trace Context support. Traces are kept in a separate table by connection, so an untraced request costs
+// only a lookup in an empty table.
 import API
 import Clocks
 import Consensus
@@ -8,9 +8,9 @@ import Platform
 import Primitives
 import Replication
 
-/// A request under way whose caller traces it.
+/// A request in flight that carries a trace context.
 struct TracedRequest {
-    /// A request that takes longer is slow, unless it was held back because the client wanted so.
+    /// A request that takes longer counts as slow, unless the client asked to wait.
     static let slow = Instant.Span.seconds(1)
 
     /// The trace, with this node's span.
@@ -20,7 +20,7 @@ struct TracedRequest {
     let method: HTTP.Method
     let route: RoutePlace?
     let began: Instant
-    /// Whether the answer is, or was, held back until something happens.
+    /// Whether the request waits, or has waited, for an event.
     var isHeld = false
 
     init(_ trace: TraceContext, span: UInt64, method: HTTP.Method, route: RoutePlace?, began: Instant) {
@@ -31,8 +31,8 @@ struct TracedRequest {
         self.began = began
     }
 
-    /// What the log shall say when it is answered: trouble if the node could not do what was asked, or only
-    /// slowly.
+    /// Returns the log event for the response. It is a warning if the request failed on the server or was
+    /// slow.
     func news(
         status: Int, problem: ProblemCode? = nil, requestID: String?, at now: Instant
     ) -> RequestNews {

@@ -34,13 +34,13 @@ final class TransitionRecorder: EnvironmentAccess {
         self.streamer = streamer
     }
 
-    /// Writes a step down.
+    /// Records a transition.
     func record(_ step: TransitionTrail.Step) {
         trail.note(step, time: wall, hybrid: clocks.departure())
         streams.stir(.transitions)
     }
 
-    /// Records a step of the replicated state, with the permission to read its subject.
+    /// Records a transition of the replicated state, with the permission required to read its subject.
     func record(_ step: CoordinationStep) {
         var entry = TransitionTrail.Step(step)
         entry.need =
@@ -54,7 +54,8 @@ final class TransitionRecorder: EnvironmentAccess {
         record(entry)
     }
 
-    /// The kind is looked up only if there are users. Without it, the step is for readers of all tasks.
+    /// The task's kind is looked up only if there are users. Without it, the transition requires permission
+    /// to read all tasks.
     private func permissionToRead(_ task: TaskID) -> Need {
         let kind =
             core.node.replica.keyspace.access.isFounded ? core.node.replica.keyspace.task(task)?.kind : nil
@@ -74,7 +75,7 @@ final class TransitionRecorder: EnvironmentAccess {
 }
 
 extension TransitionTrail.Step {
-    /// What a command did to a lease, or to somebody who wants to hold something.
+    /// Converts a transition of a lease, lock, task, job part or group member.
     init(_ step: CoordinationStep) {
         switch step {
         case .lease(let id, let cause):
@@ -101,6 +102,6 @@ extension TransitionTrail.Step {
 }
 
 extension AlgorithmSpecification {
-    /// Made once: they are asked for with each step.
+    /// Cached, because every lock transition needs one.
     static let seats = Dictionary(uniqueKeysWithValues: SeatKind.allCases.map { ($0, seat($0)) })
 }

@@ -1,27 +1,27 @@
-// The steps that this node's algorithms took.
+// The state transitions of this node's algorithms.
 import API
 import Clocks
 import Primitives
 import Store
 
-/// The newest steps of each algorithm.
+/// The most recent transitions of each algorithm.
 ///
-/// An object of the node loop's, and of nobody else. Each algorithm has room of its own, so that a thousand
-/// locks don't make anybody forget the last election of a leader.
+/// Only the node loop uses it. Each algorithm has its own buffer, so that many lock transitions cannot
+/// displace the last leader election.
 final class TransitionTrail {
-    /// So many are kept of each algorithm.
+    /// The maximum number of records per algorithm.
     static let most = 1_000
 
-    /// A step, without what the trail adds.
+    /// A transition, before the log adds its ID and timestamps.
     struct Step {
         var algorithm: String
         var subject: String
         var from, to, cause, reason: String
         var details: [(name: String, value: TransitionRecord.Detail)] = []
-        /// The permission to read its subject.
+        /// The permission required to read its subject.
         var need = Need(.read, .cluster)
 
-        /// A step that is in the algorithm's specification, from types that are.
+        /// Creates a transition from the typed states and cause in the algorithm's specification.
         init<Cause: SpecifiedCause>(
             _ algorithm: AlgorithmSpecification, of subject: String, from: Cause.State, to: Cause.State,
             _ cause: Cause, reason: String? = nil
@@ -31,7 +31,7 @@ final class TransitionTrail {
             self.reason = reason ?? cause.condition
         }
 
-        /// The same with something that belongs to the algorithm.
+        /// Returns the transition with an algorithm-specific detail added.
         consuming func with(_ name: String, _ value: TransitionRecord.Detail) -> Step {
             details.append((name, value))
             return self
@@ -53,7 +53,7 @@ final class TransitionTrail {
             head = (head + 1) % records.count
         }
 
-        /// How many are not after this number: they come first.
+        /// Returns the number of records whose sequence number is at most `number`.
         func count(upTo number: UInt64) -> Int {
             var (low, high) = (0, records.count)
             while low < high {
@@ -64,15 +64,15 @@ final class TransitionTrail {
         }
     }
 
-    /// Another one for every process of the node.
+    /// Differs for each process of the node.
     let process: UInt64
-    /// How many there ever were.
+    /// The total number of records ever appended.
     private(set) var placed: UInt64 = 0
     private var rings: [String: Ring] = [:]
 
     init(process: UInt64) { self.process = process }
 
-    /// Writes a step down.
+    /// Records a transition.
     func note(_ step: Step, time: WallTime, hybrid: HybridTime) {
         placed += 1
         var record = TransitionRecord(
@@ -83,18 +83,18 @@ final class TransitionTrail {
         rings[step.algorithm, default: Ring()].append(record)
     }
 
-    /// Where a stream begins that wants what came after this one, and whether that is known here.
+    /// Returns the position at which a stream resumes after `id`, and whether this process knows `id`.
     func place(after id: TransitionID?) -> (place: UInt64, isKnown: Bool) {
         guard let id else { return (0, true) }
         return id.process == process && id.number <= placed ? (id.number, true) : (0, false)
     }
 
-    /// The number of an algorithm's last step; 0 if it took none.
+    /// Returns the sequence number of an algorithm's last transition; 0 if it has none.
     func last(of algorithm: AlgorithmSpecification) -> UInt64 {
         newest(1, of: algorithm).last?.id.number ?? 0
     }
 
-    /// The newest records of an algorithm, the oldest first.
+    /// Returns an algorithm's newest records, oldest first.
     func newest(_ count: Int, of algorithm: AlgorithmSpecification) -> [TransitionRecord] {
         guard let ring = rings[algorithm.name] else { return [] }
         return (max(0, ring.records.count - count)..<ring.records.count).map { ring[$0] }
@@ -104,14 +104,14 @@ final class TransitionTrail {
         rings.reduce(0) { query.includes($1.key) ? max($0, $1.value.dropped) : $0 }
     }
 
-    /// The first `most` records after a place that a query asks for and the reader may see, in their order.
+    /// Returns the first `limit` matching records after a position that the reader may see, in order.
     func records(
         _ query: TransitionQuery, after place: UInt64, most: Int, readBy reader: Judge? = nil
     ) -> (records: [TransitionRecord], isCut: Bool) {
         var found: [TransitionRecord] = []
         for (algorithm, ring) in rings where query.includes(algorithm) {
             var taken = 0
-            // One more than asked for tells that there are more.
+            // Collect one extra record to detect whether there are more.
             for index in ring.count(upTo: place)..<ring.records.count where taken <= most {
                 let record = ring[index]
                 guard query.subject == nil || query.subject == record.subject else { continue }

@@ -1,9 +1,8 @@
-// What is counted of watches.
 import Telemetry
 import WatchProtocol
 import Watches
 
-/// The series of the watches.
+/// The watch metrics.
 struct WatchMetrics {
     private let watchers: Metrics.Gauge
     private let behind: Metrics.Gauge
@@ -13,29 +12,29 @@ struct WatchMetrics {
     init(_ metrics: inout Metrics) {
         watchers = metrics.gauge("parley_watchers", help: "Open watches.")
         behind = metrics.gauge(
-            "parley_watchers_behind", help: "Open watches that are not up to date and read by themselves.")
+            "parley_watchers_behind", help: "Open watches that are catching up from the history.")
         seatWatchers = metrics.gauge(
             "parley_claim_watchers", help: "Open watches of locks and elections.")
         counters = [
-            metrics.counter("parley_watch_begun_total", help: "Watches that have begun."),
+            metrics.counter("parley_watch_begun_total", help: "Watches started."),
             metrics.counter(
-                "parley_watch_pieces_sent_total", help: "Revisions given to watches, each counted."),
-            metrics.counter("parley_watch_pieces_written_total", help: "Revisions written for watches."),
+                "parley_watch_pieces_sent_total", help: "Revisions sent to watches, counted once per watch."),
+            metrics.counter("parley_watch_pieces_written_total", help: "Revisions encoded for watches."),
             metrics.counter(
                 "parley_watch_fell_behind_total",
-                help: "How often a watch fell behind because it was read slowly."),
+                help: "Times that a watch fell behind because its client read slowly."),
             metrics.counter(
                 "parley_watch_compacted_total",
-                help: "Watches that ended because what came next was compacted."),
+                help: "Watches that ended because their next revision was compacted."),
             metrics.counter(
                 "parley_claim_watch_states_sent_total",
-                help: "States given to watches of locks and elections, each counted."),
+                help: "States sent to lock and election watches, counted once per watch."),
             metrics.counter(
                 "parley_claim_watch_states_written_total",
-                help: "States written for watches of locks and elections."),
+                help: "States encoded for lock and election watches."),
             metrics.counter(
                 "parley_claim_watch_passed_over_total",
-                help: "How often a watch of a lock or an election had no room for a state."),
+                help: "Times that a lock or election watch was skipped because its client was not reading."),
         ]
     }
 

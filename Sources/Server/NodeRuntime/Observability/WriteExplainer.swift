@@ -11,9 +11,9 @@ import Store
 final class WriteExplainer: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    /// The writes under way that are to be explained.
+    /// The timings of the writes in flight that asked for an explanation.
     private var writeTimes = WriteTimes()
-    /// When the last turn began to end; kept while ``writeTimes`` has any.
+    /// When the final phase of the last turn started. Updated only while writes are being timed.
     private var turnEnd = Instant.zero
 
     init(environment: NodeEnvironment, core: ReplicaCore) {
@@ -48,7 +48,7 @@ final class WriteExplainer: LoopComponent {
         writeTimes.finish(id).map { .init(stages: $0.stages(committed: nil, answered: Clock.now())) }
     }
 
-    /// What the answer to a write tells of the node.
+    /// Returns the node state for the response to a write.
     func writeContext(_ plan: WritePlan, _ id: RequestID) -> AnswerContext {
         var context = core.responseContext()
         context.requestID = id
@@ -58,7 +58,7 @@ final class WriteExplainer: LoopComponent {
         return context
     }
 
-    /// For `?explain`: where the time of a write went, and on the leader whose disks have it.
+    /// For `?explain`: the write's latency breakdown and, on the leader, the nodes that have persisted it.
     func explanation(of id: RequestID) -> AnswerContext.Explanation {
         guard let times = writeTimes.finish(id) else { return .init() }
         var holders: [String] = []

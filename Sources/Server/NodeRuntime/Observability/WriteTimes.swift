@@ -1,39 +1,40 @@
-// Where the time of a write goes, for `?explain`. What is not asked about is not measured: the owner looks
-// whether anything is, and reads no clock otherwise.
+// Write latency breakdown for `?explain`. Other writes are not measured: the owner checks `isEmpty` before it
+// reads the clock.
 import API
 import Consensus
 import Primitives
 import Replication
 import Store
 
-/// When what happened to the writes under way that are to be explained.
+/// The timings of the writes in flight that asked for an explanation.
 struct WriteTimes {
-    /// When what happened to one write.
+    /// The timestamps of one write.
     struct Times {
         var arrived: Instant
-        /// When it was last handed to the own disk and the peers, or sent to the leader.
+        /// When it was last submitted to the local disk and the peers, or forwarded to the leader.
         var sent: Instant?
-        /// Whether that was to the leader.
+        /// Whether it was forwarded to the leader.
         var isForwarded = false
-        /// The persist that writes it to the disk of the leader that this node is.
+        /// The sequence number of the persist that writes it, if this node is the leader.
         var sequence: UInt64?
-        /// When that was durable.
+        /// When that persist became durable.
         var durable: Instant?
-        /// Its place in this node's log.
+        /// Its index in this node's log.
         var index: LogIndex?
-        /// When it was known here to be committed.
+        /// When this node learned that it was committed.
         var committed: Instant?
     }
 
     private var byRequest: [RequestID: Times] = [:]
 
-    /// Whether no write is to be explained.
+    /// Whether no write is being timed.
     var isEmpty: Bool { byRequest.isEmpty }
 
-    /// A client's write has come.
+    /// Starts timing a client's write.
     mutating func begin(_ id: RequestID, at now: Instant) { byRequest[id] = Times(arrived: now) }
 
-    /// Entries go to the own disk: proposed by this node if it leads, else those of the leader.
+    /// Records entries submitted to the local disk: this node's proposals if it is the leader, else the
+    /// leader's.
     mutating func notePersist(_ persist: Persist, leads: Bool, at now: Instant) {
         for entry in persist.entries where entry.kind == .command {
             guard let id = Command.requestID(of: entry.payload), var times = byRequest[id] else { continue }
@@ -44,7 +45,7 @@ struct WriteTimes {
         }
     }
 
-    /// Writes go to the leader.
+    /// Records writes forwarded to the leader.
     mutating func noteForward(_ forward: Forward, at now: Instant) {
         for id in forward.requests {
             guard let times = byRequest[id] else { continue }
@@ -52,7 +53,7 @@ struct WriteTimes {
         }
     }
 
-    /// Everything up to this persist is on the own disk.
+    /// Records that everything up to this persist is durable locally.
     mutating func noteDurable(_ sequence: UInt64, at now: Instant) {
         for (id, times) in byRequest {
             guard let own = times.sequence, own <= sequence, times.durable == nil else { continue }
@@ -60,7 +61,7 @@ struct WriteTimes {
         }
     }
 
-    /// Everything up to this index is committed.
+    /// Records that everything up to this index is committed.
     mutating func noteCommit(_ commit: LogIndex, at now: Instant) {
         for (id, times) in byRequest {
             guard let index = times.index, index <= commit, times.committed == nil else { continue }
@@ -68,17 +69,18 @@ struct WriteTimes {
         }
     }
 
-    /// The write is about to be answered.
+    /// Stops timing a write and returns its timestamps.
     mutating func finish(_ id: RequestID) -> Times? { byRequest.removeValue(forKey: id) }
 }
 
 extension WriteTimes.Times {
     typealias Stage = AnswerContext.Explanation.Stage
 
-    /// The stages that were measured. What was sent to the leader is one stage until it is known here to be
-    /// committed; the other stages begin with the one before, but `fsync` runs beside `replicate`.
+    /// Returns the measured stages. A forwarded write has one stage until this node learns of its commit.
+    /// Stages are consecutive, except that `fsync` overlaps `replicate`.
     ///
-    /// `committed` is when it was if that was not noted before; nil if it is not known to be.
+    /// `committed` is the commit time to use if none was recorded; nil if the write is not known to be
+    /// committed.
     func stages(committed lastCommit: Instant?, answered: Instant) -> [Stage] {
         var stages: [Stage] = []
         func add(_ name: String, from start: Instant, to end: Instant?) {

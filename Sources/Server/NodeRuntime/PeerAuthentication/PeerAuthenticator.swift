@@ -17,11 +17,11 @@ struct PeerAuthenticationInputs: Equatable {
     var isAuthEnabled = false
     var accessVersion: UInt64 = 0
     var isRestored = false
-    /// Whether the node has been up to date with a leader in the last seconds.
+    /// Whether the node has been up to date with a leader in the last five seconds.
     var isCurrent = false
 }
 
-/// Keeps the keyring, the peer transport and the datagrams in step with the replicated state.
+/// Keeps the keyring, the peer transport and the datagram policy in sync with the replicated state.
 final class PeerAuthenticator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -93,7 +93,7 @@ final class PeerAuthenticator: LoopComponent {
     private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
         let keys = gate.keyring.keys.map(\.bytes)
         let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
-        // While a key is introduced, only the secret is known to everyone.
+        // While a cluster key is being introduced, only the secret is known to all nodes.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
         policy.isChangeover = configuration.allowsInsecure
         guard configuration.highestLevel >= .peerSecret,
@@ -111,7 +111,7 @@ final class PeerAuthenticator: LoopComponent {
         return policy
     }
 
-    /// Tells the keyring where the peers are, and which of them may have the secret.
+    /// Updates the keyring with the peers' URLs, and which of them may receive the secret.
     func updatePeers() {
         let agreed = core.node.replica.members.map(\.id)
         var peers: [String: PeerKeyring.Peer] = [:]
@@ -138,8 +138,8 @@ final class PeerAuthenticator: LoopComponent {
             ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
         validator.warn(
             of: peer,
-            "refused messages with status 403: \(causes)the two can't exchange the peer secret, because "
-                + "one is no member for the other or is not at its member URL; for a member, copy the file "
-                + "peer-secret from a working node and restart it")
+            "rejected messages with status 403: \(causes)the two can't exchange the peer secret, "
+                + "because one does not list the other as a member or is not at its member URL; for a "
+                + "member, copy the file peer-secret from a working node and restart it")
     }
 }

@@ -15,7 +15,7 @@ final class PeerKeyring: Sendable {
     private static let keyHeader = "Parley-Peer-Proof"
     private static let secretHeader = "Parley-Peer-Secret"
 
-    /// What ``SecretExchange`` has to do, by the names of the peers.
+    /// The pending work for ``SecretExchange``, by peer name.
     struct Work: Equatable {
         var deliveries: Set<String> = []
         /// The peers whose secret seems to differ from this node's.
@@ -40,7 +40,7 @@ final class PeerKeyring: Sendable {
         var work = Work()
     }
 
-    /// Receives something when there is work, or something to save.
+    /// Signalled when there is work or something to save.
     let wakeups: Mailbox<Void>
     private let name: String
     private let state: Mutex<State>
@@ -54,14 +54,14 @@ final class PeerKeyring: Sendable {
 
     // MARK: State
 
-    /// Grows whenever the keys or the secret change, or whether it is required.
+    /// Incremented whenever the keys, the secret or the requirement for it change.
     var version: Int { changes.load(ordering: .acquiring) }
     var keys: [SharedKey] { state.withLock { $0.keys } }
     var secret: PeerSecret? { state.withLock { $0.secret } }
     /// Whether authentication is enabled as far as this node knows, in a cluster that has peer secrets.
     var isRequired: Bool { state.withLock { $0.isRequired } }
-    /// Whether peers must show credentials although the operator has configured none. A node that is out of
-    /// touch asks for them too: authentication may have been enabled meanwhile.
+    /// Whether peers must present credentials although the operator has configured none. A node that is out
+    /// of date requires them too, because authentication may have been enabled meanwhile.
     var isEnforced: Bool { state.withLock { $0.isRequired || $0.isOutOfTouch && $0.secret != nil } }
     var peers: [String: Peer] { state.withLock { $0.peers } }
 
@@ -79,7 +79,7 @@ final class PeerKeyring: Sendable {
 
     func note(isOutOfTouch: Bool) { state.withLock { $0.isOutOfTouch = isOutOfTouch } }
 
-    /// Generates a secret, unless the present one is good enough.
+    /// Generates a secret, unless the current one is sufficient.
     func generate(isConfidential: Bool) {
         change { state in
             guard state.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true else { return }
@@ -117,7 +117,8 @@ final class PeerKeyring: Sendable {
         return state.withLock { $0.restoreProof }.accepts(shown)
     }
 
-    /// Whether a request proves the secret. If it shows another one, the two are compared later.
+    /// Whether a request proves knowledge of the secret. If it presents a different one, a comparison is
+    /// scheduled.
     func checkSecret(of request: Request) -> Bool {
         guard let field = request.field("parley-peer-secret"), let space = field.firstIndex(of: 32) else {
             return false
@@ -142,7 +143,7 @@ final class PeerKeyring: Sendable {
         }
     }
 
-    /// Lets the next delivery of this secret replace the present one.
+    /// Lets the next delivery of this secret replace the current one.
     func expect(_ offer: SecretOffer) {
         state.withLock { state in
             state.expected.removeAll { $0.summary.fingerprint == offer.summary.fingerprint }
@@ -150,7 +151,8 @@ final class PeerKeyring: Sendable {
         }
     }
 
-    /// Responds to a request for ``path``. Anyone may send one: it reveals nothing and can plant nothing.
+    /// Responds to a request for ``path``. It needs no authentication, because it can neither reveal nor
+    /// inject a secret.
     func respond(to request: Request) -> Response {
         switch request.method {
         case .get:

@@ -4,19 +4,19 @@ import Platform
 import Primitives
 import Store
 
-/// The secret that a cluster generates so that its nodes recognise each other. It is no part of the
+/// The secret that a cluster generates so that its nodes can authenticate each other. It is not part of the
 /// replicated state, so backups and snapshots don't reveal it.
 struct PeerSecret: Sendable, Equatable {
-    /// What anyone may know about a secret.
+    /// The public metadata of a secret.
     struct Summary: Sendable, Equatable {
         var fingerprint: String
         /// In milliseconds since 1970.
         var createdAt: Int64
-        /// Whether it was generated while all peer URLs were `https`, and so was never sent in clear.
+        /// Whether it was generated while all peer URLs were `https`, and so was never sent unencrypted.
         var isConfidential: Bool
 
-        /// Whether a node that has `other` should change to this one. The order is total, so the nodes
-        /// converge; the older one wins, because members that are down have that one.
+        /// Whether a node that has `other` should switch to this one. The order is total, so the nodes
+        /// converge. The older secret wins, because members that are down have that one.
         func supersedes(_ other: Summary) -> Bool {
             guard fingerprint != other.fingerprint else { return false }
             guard isConfidential == other.isConfidential else { return isConfidential }
@@ -27,7 +27,7 @@ struct PeerSecret: Sendable, Equatable {
     /// 64 hexadecimal digits.
     let text: Sealed
     let summary: Summary
-    /// What a request shows. It does not reveal the key of the datagrams.
+    /// The value sent in requests. It does not reveal the datagram key.
     let proof: String
 
     init(_ text: [UInt8], createdAt: Int64, isConfidential: Bool) {
@@ -51,7 +51,7 @@ struct PeerSecret: Sendable, Equatable {
 /// A node's response to `GET /peer/secret`.
 struct SecretOffer: Sendable, Equatable {
     var summary: PeerSecret.Summary
-    /// Whether the node requires the secret of its peers.
+    /// Whether the node requires its peers to present the secret.
     var isRequired: Bool
 
     func encode() -> [UInt8] {
@@ -81,7 +81,7 @@ extension SecretOffer {
 /// The file `peer-secret` of a data directory: the secret on one line, and its offer on the next.
 struct PeerSecretFile: Equatable {
     var secret: PeerSecret
-    /// Kept here, because a node that restarts knows its auth state only after it has applied its log.
+    /// Stored here because a restarting node knows its auth state only after it has applied its log.
     var isRequired: Bool
 
     func write(to directory: String) throws(SystemError) {

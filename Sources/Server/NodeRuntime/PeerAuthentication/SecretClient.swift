@@ -8,7 +8,7 @@ struct SecretClient: ~Copyable {
     enum Reply: Equatable {
         case offer(SecretOffer)
         case noSecret
-        /// The peer wants a cluster key or a certificate that this node does not have.
+        /// The peer requires a cluster key or a certificate that this node does not have.
         case rejected
         case failed(String)
     }
@@ -34,10 +34,10 @@ struct SecretClient: ~Copyable {
         }
     }
 
-    /// Asks for a delivery of the offered secret. Returns the status of the response.
+    /// Requests delivery of the offered secret, and returns the response's status.
     ///
-    /// A secret from a source that is not known to be a member ranks last, so it can't displace that of the
-    /// cluster.
+    /// A secret from a source that is not known to be a member ranks last, so it can't displace the
+    /// cluster's.
     mutating func request(_ offer: SecretOffer, from url: String, isMember: Bool) -> Int? {
         var offer = offer
         if !isMember { (offer.summary.createdAt, offer.summary.isConfidential) = (.max, false) }
@@ -45,7 +45,7 @@ struct SecretClient: ~Copyable {
         return (try? perform("POST", url, Array(name.utf8)))?.status
     }
 
-    /// A failure needs no handling: the member asks again.
+    /// Failures are ignored, because the member will ask again.
     mutating func deliver(_ secret: PeerSecret, to url: String) {
         _ = try? perform("PUT", url, secret.text.bytes)
     }

@@ -2,7 +2,7 @@ import Curl
 import Platform
 import Primitives
 
-/// The thread that makes the nodes converge on one ``PeerSecret``, and keeps it in the data directory.
+/// The thread that makes the nodes converge on one ``PeerSecret`` and saves it in the data directory.
 struct SecretExchange: ~Copyable {
     private let keyring: PeerKeyring
     private let stops: Mailbox<Void>
@@ -31,7 +31,7 @@ struct SecretExchange: ~Copyable {
 }
 
 private struct ExchangeLoop: ~Copyable {
-    /// Anyone can cause work, so rounds are spaced out.
+    /// Any client can trigger work, so rounds are rate limited.
     private static let pause = Instant.Span.milliseconds(20)
     private static let maxBackoff = Instant.Span.seconds(2)
 
@@ -40,7 +40,7 @@ private struct ExchangeLoop: ~Copyable {
     let files: ClientFiles
     let stop: Mailbox<Void>
     let report: @Sendable (NodeNews) -> Void
-    /// What the data directory holds.
+    /// The contents of the file in the data directory.
     var saved: PeerSecretFile?
     var hasSaveFailed = false
     var attempts: [String: (next: Instant, backoff: Instant.Span)] = [:]

@@ -10,12 +10,12 @@ extension PeerTransport: PeerChannel {}
 
 /// The headers in which a node describes itself to its peers.
 enum PeerHeader {
-    /// The header in which a node tells what it reads.
+    /// The header in which a node sends its highest supported level.
     static let level = "Parley-Level"
-    /// The header with its version.
+    /// The header in which a node sends its version.
     static let version = "Parley-Version"
-    /// The header with the URL at which the sender thinks that nodes reach it.
+    /// The header in which a node sends its own peer URL.
     static let peerURL = "Parley-Peer-Url"
-    /// The header with the URL that clients are to be told of a node.
+    /// The header in which a node sends its client URL.
     static let advertisedURL = "Parley-Advertise"
 }

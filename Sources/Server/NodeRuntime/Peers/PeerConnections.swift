@@ -8,7 +8,7 @@ final class PeerConnections: LoopComponent {
     private let http: HTTPTransport
     private let injector: FaultInjector?
     private let formatLevels: FormatLevelManager
-    /// The connections on which each peer talks to this node, in the order of its links.
+    /// Each peer's inbound connections, indexed like the node's links.
     private var byLink: [Set<ConnectionID>]
 
     init(
@@ -47,7 +47,7 @@ final class PeerConnections: LoopComponent {
             guard byLink[index].isEmpty else { continue }
             formatLevels.forgetPeer(at: index)
             let peer = core.node.links[index].id
-            // On a link that is cut nobody learns of that.
+            // A partitioned node would not notice the disconnection.
             if injector?.isCut(from: peer) != true { core.step(.peerDisconnected(peer)) }
         }
     }

@@ -77,13 +77,14 @@ final class PeerReceiver: EnvironmentAccess {
             let detail = "this node belongs to cluster \(roster.cluster), the message to \(envelope.cluster)"
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
-        // The JSON form is written by hand, and names no history.
+        // The JSON encoding is for hand-written requests and has no history field.
         if isJSON { envelope.history = core.node.replica.keyspace.history }
-        // First, because ids mean nothing in another history: not even that the sender was removed.
+        // Checked first, because node IDs are meaningless in another history, even for detecting a removed
+        // sender.
         if envelope.to == roster.own, core.node.rejectsHistory(of: envelope) {
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
-        // To ask the node for the place would copy it.
+        // Searched here, because calling the node's lookup method would copy the node.
         var index = core.node.links.firstIndex { $0.id == envelope.from }
         if index == nil, envelope.to == roster.own {
             guard !core.node.replica.hasRemoved(envelope.from) else {
@@ -107,7 +108,8 @@ final class PeerReceiver: EnvironmentAccess {
         }
         let isNew = !peerConnections.isConnected(link: index)
         if peerConnections.insert(handle, link: index) {
-            // These are the same in each request of a process, so the first on a connection is enough.
+            // These headers are the same in every request of a process, so only the first on a connection is
+            // read.
             recordAdvertisedURL(request.field("parley-advertise"), by: envelope.from)
             formatLevels.recordPeer(
                 level:
@@ -127,7 +129,7 @@ final class PeerReceiver: EnvironmentAccess {
         core.step(.peerRequest(PeerRequestID(handle), envelope, wantsJSON: isJSON))
     }
 
-    /// What is told to clients must be short and plain.
+    /// The version is shown to clients, so it must be short and printable.
     private static func isVersion(_ text: String) -> Bool {
         text.utf8.count <= 32 && text.utf8.allSatisfy { (33...126).contains($0) }
     }
@@ -140,7 +142,7 @@ final class PeerReceiver: EnvironmentAccess {
         if core.leaderHint?.name == known.name { core.leaderHint?.url = url ?? known.url }
     }
 
-    /// What the transport reports, if nothing comes between.
+    /// Handles a transport report that no injected fault has intercepted.
     func receive(_ event: PeerReport) {
         switch event {
         case .answered(let peer, let batch, let status, let body):
@@ -149,28 +151,28 @@ final class PeerReceiver: EnvironmentAccess {
                 if validator.indicatesRemoval(status, body) {
                     validator.recordRemoval(by: peer)
                 } else if status == 421 || status == 403 {
-                    // At another place it may be another node, or want another scheme.
+                    // The peer's other URL may lead to the right node, or use another scheme.
                     membership.relocate(peer)
                 }
                 if status != 403, !validator.isHistoryRejected(status, body, by: peer) {
-                    validator.warn(of: peer, "refused messages with status \(status)")
+                    validator.warn(of: peer, "rejected messages with status \(status)")
                 }
-                // It refuses whole batches, before the first message is looked at; but the transport may have
-                // sent this one twice, and the first copy may have been taken.
+                // A peer rejects a whole batch before it processes any message. But the transport may have
+                // sent this batch twice, and the first copy may have been accepted.
                 return core.step(.peerFailed(peer, batch: batch, reached: true))
             }
             let envelope = status == 200 ? try? Envelope(decoding: body) : nil
             if let envelope { clocks.observeClock(of: envelope) }
             core.step(.peerAnswered(peer, batch: batch, envelope))
         case .failed(let peer, let batch, let reason, let reached):
-            // All of libcurl's reasons that have to do with TLS say so. Others show in the members' states.
+            // All of libcurl's TLS errors contain "SSL". Other failures show in the members' states.
             if reason.contains("SSL") { validator.warn(of: peer, "can't be reached: \(reason)") }
             membership.relocate(peer)
             core.step(.peerFailed(peer, batch: batch, reached: reached))
         case .fetched(let id, let offset, let bytes, let isLast):
             core.step(.fetched(id: id, offset: offset, bytes: bytes, isLast: isLast))
         case .fetchFailed(let id, let reason):
-            report(.warning("fetching a snapshot: \(reason)"))
+            report(.warning("cannot fetch a snapshot: \(reason)"))
             core.step(.fetchFailed(id: id))
         }
     }

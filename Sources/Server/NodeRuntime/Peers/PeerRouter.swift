@@ -43,12 +43,12 @@ final class PeerRouter: EnvironmentAccess {
         self.peerReceiver = peerReceiver
     }
 
-    /// A request under `/peer/`.
+    /// Routes a request under `/peer/`.
     func route(_ request: Request, on handle: RequestHandle) {
         let path = request.path
         if path.elementsEqual("/peer/messages".utf8) {
             guard request.method == .post else {
-                return responder.rejectPeer(handle, .methodNotAllowed, "POST it")
+                return responder.rejectPeer(handle, .methodNotAllowed, "use POST")
             }
             return peerReceiver.receiveMessages(request, on: handle)
         }
@@ -76,7 +76,7 @@ final class PeerRouter: EnvironmentAccess {
             handle, .noSuchRoute, "peers use /peer/messages and /peer/snapshots/{index}-{term}")
     }
 
-    /// What the transport reports.
+    /// Handles a report from the peer transport.
     func route(_ event: PeerReport) {
         if case .answered(let peer, _, 403, _) = event { peerAuth.recordRejection(by: peer) }
         guard !diagnostics.handleReport(event), !faultEndpoint.handleReport(event),

@@ -24,7 +24,7 @@ final class PeerSender: EnvironmentAccess {
     private let clocks: ClockService
     private let explainer: WriteExplainer
     private let injector: FaultInjector?
-    /// What goes behind the path of each request to other nodes, and when one is made for that alone.
+    /// The status sent in the query string of each peer request, and when to send a request just for that.
     private var statusQuery = ""
     private var nextStatusAt = Instant.zero
 
@@ -44,7 +44,7 @@ final class PeerSender: EnvironmentAccess {
         self.injector = injector
     }
 
-    /// Puts a message in line for a peer.
+    /// Queues a message for a peer.
     func send(_ message: PeerMessage, to peer: NodeID) {
         core.node.send(message, to: peer, at: now, wall: wall)
     }
@@ -78,7 +78,7 @@ final class PeerSender: EnvironmentAccess {
     func respond(_ request: PeerRequestID, _ envelope: Envelope, wantsJSON: Bool) {
         recordForwards(envelope)
         var envelope = envelope
-        // What does not pass may yet go in a request of its own; the answer then is as if there were nothing.
+        // Messages that a fault delays may still be sent in a separate request. This response is then empty.
         if let injector, !envelope.messages.isEmpty,
             !injector.allowsSending(envelope, transmit: self.transmit)
         {
@@ -96,25 +96,25 @@ final class PeerSender: EnvironmentAccess {
         transport.respond(to: RequestHandle(request), response)
     }
 
-    /// Sends a request with nothing in it but what every request says. Each peer gets one when it comes:
-    /// followers hardly ever talk to each other otherwise.
+    /// Sends an empty batch, for the sake of its headers. Each peer gets one when it appears, because
+    /// followers rarely contact each other otherwise.
     func greet(_ peer: NodeID) { post(core.node.envelope([], 0, to: peer)) }
 
-    /// Looks at what there is to say. Requests carry it; but what nodes have to tell each other goes in
-    /// answers as well, which don't, so some requests are made for it.
+    /// Updates the status sent to peers. Only requests carry it, but much peer traffic travels in responses,
+    /// so extra requests are sent for it.
     func publishStatus(clusterShortage: Shortage?, ownShortage: Shortage?) {
         let raft = core.node.replica.raft
         let isLeader = raft.role == .leader
         let copies = lagTracker.refresh()
-        // The leader tells what it refuses writes for, others tell it what they are short of themselves.
+        // The leader reports why it rejects writes. Other nodes report their own resource pressure.
         let shortage = isLeader ? clusterShortage : ownShortage
-        // Each node tells what it sees itself: what it was told would never end.
+        // Each node reports only its own observations. Relayed reports would circulate forever.
         let hasVote = core.eligibility.founding == nil
         let lagging = hasVote ? copies.late : copies.late.union([roster.own])
         let previous = statusQuery
         statusQuery = [shortage?.query, lagging.isEmpty ? nil : CopyWatch.remark(on: lagging)]
             .compactMap { $0 }.joined(separator: "&")
-        // That all is well again is said once.
+        // A return to normal is sent once.
         guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {
             return
         }

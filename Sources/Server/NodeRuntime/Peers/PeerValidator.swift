@@ -17,17 +17,17 @@ import Wire
 final class PeerValidator: EnvironmentAccess {
     /// The part of a rejection by which the sender recognises it.
     private static let foreignHistory = "has another history"
-    /// What a node is told that belongs to the cluster no more.
+    /// The text by which a node recognises that it was removed.
     static let removalMessage = "was removed from the cluster"
-    /// What stands behind the path of such a request.
+    /// The query string of a removal notice.
     static let removalQuery = "removed"
 
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let responder: Responder
-    /// What was last told of the trouble with each peer.
+    /// The last warning logged about each peer.
     private var warnings: [NodeID: (text: String, loggedAt: Instant)] = [:]
-    /// The last caller of another history that is no member.
+    /// The last non-member from another history that contacted this node.
     private var foreignCaller: (url: String, calledAt: Instant)?
 
     init(environment: NodeEnvironment, core: ReplicaCore, responder: Responder) {
@@ -39,7 +39,7 @@ final class PeerValidator: EnvironmentAccess {
     /// The query that names this node's history in a request to a peer. Earlier releases ignore it.
     var historyQuery: String { "?history=\(core.node.replica.keyspace.history)" }
 
-    /// Rejects a question that comes from another history. Returns whether it did.
+    /// Rejects a request that comes from another history. Returns whether it did.
     func rejectsHistory(of request: Request, from peer: NodeID, on handle: RequestHandle) -> Bool {
         guard let stamp = request.peerParameter("history").flatMap({ HistoryStamp($0) }),
             core.node.rejects(stamp, of: peer)
@@ -72,14 +72,14 @@ final class PeerValidator: EnvironmentAccess {
         return true
     }
 
-    /// The doctor's view of such a caller, for as long as it keeps calling.
+    /// The doctor's check for such a caller, for as long as it keeps calling.
     var foreignCallerStats: [any Judged] {
         guard let caller = foreignCaller, now - caller.calledAt < .seconds(10) else { return [] }
         return [ForeignCallerFigures(url: caller.url)]
     }
 
     private func warnOfForeignHistory(of peer: NodeID) {
-        // Anything can claim an id, and the table of warnings must stay bounded.
+        // Any client can claim an ID, and the table of warnings must stay bounded.
         guard roster.member(peer) != nil else { return }
         warn(
             of: peer,
@@ -87,36 +87,36 @@ final class PeerValidator: EnvironmentAccess {
                 + "parley doctor says what to do")
     }
 
-    /// Names who is meant, lest somebody else answers.
+    /// Returns the body of a poll. It names the recipient, so that no other node responds.
     func queryBody(from sender: NodeID, to receiver: NodeID) -> [UInt8] {
         Array("\(roster.cluster) \(receiver) \(sender)".utf8)
     }
 
-    /// Who asks, if this node is meant.
+    /// Returns the sender of a poll, if this node is its recipient.
     func sender(in request: Request) -> NodeID? {
-        // The number of who asks comes last.
+        // The sender's ID is the last field.
         let number = String(decoding: request.body, as: UTF8.self).split(separator: " ").last
         let id = number.flatMap { UInt64($0) }.map { NodeID($0) } ?? .zero
         return request.body.elementsEqual(queryBody(from: id, to: roster.own)) ? id : nil
     }
 
-    /// Whether an answer says that this node was removed.
+    /// Whether a response reports that this node was removed.
     func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
         status == 421
             && String(decoding: body, as: UTF8.self).contains("node \(roster.own) \(Self.removalMessage)")
     }
 
-    /// Another member says that this node was removed: it asks for no votes any more.
+    /// Records another member's report that this node was removed. The node stops campaigning.
     func recordRemoval(by peer: NodeID) {
         guard !core.node.isRemoved else { return }
         core.node.leave(as: peer, at: now, wall: logTime)
         report(
             .warning(
-                "this node was removed from the cluster, as \(name(of: peer)) says: stop it, and empty its "
-                    + "data folder before it joins again"))
+                "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "
+                    + "empty its data directory before it joins again"))
     }
 
-    /// Tells what is wrong between this node and a peer; again only after a while.
+    /// Logs a problem with a peer. The same warning is repeated at most every 30 seconds.
     func warn(of peer: NodeID, _ warning: String) {
         if let last = warnings[peer], last.text == warning, now - last.loggedAt < .seconds(30) { return }
         warnings[peer] = (warning, now)

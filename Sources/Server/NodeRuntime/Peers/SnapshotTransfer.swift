@@ -37,7 +37,7 @@ final class SnapshotTransfer: EnvironmentAccess {
         self.injector = injector
     }
 
-    /// What a checkpoint is called in URLs.
+    /// Returns a checkpoint's name in URLs.
     private static func snapshotName(_ position: LogPosition) -> String {
         "\(position.index)-\(position.term)"
     }
@@ -53,7 +53,7 @@ final class SnapshotTransfer: EnvironmentAccess {
         else { return core.step(.fetchFailed(id: id)) }
     }
 
-    /// A peer asks for a part of a checkpoint.
+    /// Serves a byte range of a checkpoint to a peer.
     func servePart(_ request: Request, name: String, _ handle: RequestHandle) {
         if let outOfService = core.outOfService {
             return responder.rejectPeer(handle, .outOfService, outOfService.reason)
@@ -88,21 +88,22 @@ final class SnapshotTransfer: EnvironmentAccess {
         transport.respond(to: handle, response)
     }
 
-    /// So many more parts wait for the checkpoints' thread, or fewer. While it writes one, the next may come.
+    /// Adjusts the number of chunks queued for the checkpoint thread. The next may be fetched while one is
+    /// being written.
     func adjustQueuedParts(_ change: Int) {
         queuedParts += change
         var isBehind = queuedParts > 1
         if isPlanted(.fetchOutrunsDisk) { isBehind = false }
         guard let id = core.node.paceFetch(isDiskBehind: isBehind, at: now) else { return }
-        // Should this be lost, the fetch is given up in time.
+        // If this command is lost, the fetch eventually times out.
         _ = peerChannel.post(.continueFetch(id: id))
     }
 
-    /// Loads a snapshot of the leader for which there was no memory beside the present state. The node stands
-    /// still meanwhile: it has nothing to answer from.
+    /// Loads a leader's snapshot that did not fit in memory beside the current state. This blocks the node,
+    /// which has no state to serve meanwhile.
     func replaceState(by reference: SnapshotReference) {
         guard reference.position.index > core.node.replica.keyspace.appliedIndex else {
-            return core.step(.checkpoint(.snapshotFailed(reference, "the state is newer by now")))
+            return core.step(.checkpoint(.snapshotFailed(reference, "the node's state is already newer")))
         }
         core.node.dropState()
         Memory.trim()
@@ -110,22 +111,22 @@ final class SnapshotTransfer: EnvironmentAccess {
             let (keyspace, _) = try configuration.checkpointStore.load(reference.position)
             core.step(.checkpoint(.snapshotLoaded(keyspace, reference)))
         } catch {
-            // The next start goes by the checkpoint before.
+            // The next start recovers from the previous checkpoint.
             environment.failure = "the leader's snapshot \(reference.position) can't be loaded: \(error)"
         }
     }
 }
 
-/// A request for some bytes of a whole, as in `Range: bytes=0-1023` (RFC 9110, section 14.1.2).
+/// A requested byte range, as in `Range: bytes=0-1023` (RFC 9110, section 14.1.2).
 struct ByteRange {
-    /// The most that one answer carries.
+    /// The maximum number of bytes in one response.
     static let countLimit: UInt64 = 4 << 20
     let first: UInt64
     let count: UInt64
 
     init?(_ field: String?) {
         guard let field, field.hasPrefix("bytes="), let dash = field.firstIndex(of: "-"),
-            !field.utf8.contains(UInt8(ascii: "+")),  // `UInt64` would take it for a sign.
+            !field.utf8.contains(UInt8(ascii: "+")),  // `UInt64` would accept it as a sign.
             let first = UInt64(field[field.index(field.startIndex, offsetBy: 6)..<dash])
         else { return nil }
         self.first = first

@@ -14,7 +14,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
     private let callers: Callers
     private let accounting: any ConnectionAccounting
     private let responder: Responder
-    /// How much each client uses, while there are limits.
+    /// Each client's usage, while rate limits are set.
     private var meters = Meters()
 
     init(
@@ -29,8 +29,8 @@ final class RateLimitEnforcer: EnvironmentAccess {
         self.responder = responder
     }
 
-    /// Whether a request is within the limits of whoever sends it, who may have no right to it; else it was
-    /// refused.
+    /// Returns whether a request is within its client's rate limits, and rejects it if not. Unauthorized
+    /// requests count too.
     func admit(
         _ request: Request, on route: RoutePlace?, by principal: Principal? = nil, _ handle: RequestHandle
     ) -> Bool {
@@ -53,7 +53,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
         return false
     }
 
-    /// Whether a request may go on for long; else it was refused.
+    /// Returns whether the client may start another long-lived request, and rejects the request if not.
     func mayBegin(_ task: Meters.Task, on handle: RequestHandle, _ traits: RequestTraits) -> Bool {
         guard !core.node.replica.keyspace.access.limits.isEmpty,
             let connection = accounting.connection(of: handle)

@@ -35,14 +35,14 @@ final class CommandSubmitter: EnvironmentAccess {
         core.step(.write(write))
     }
 
-    /// Proposes something of the node's own, whose outcome nobody waits for.
+    /// Proposes a command of the node itself, whose outcome no client waits for.
     func submitInternal(_ command: CoordinationCommand) {
         submit(
             .coordinate(command), token: core.pending.insert(.unattended), id: core.nextRequestID(),
             deadline: now + .seconds(60), on: nil)
     }
 
-    /// Whether a request has a place or a hold of its own in the state; a lease alone is none.
+    /// Whether a request is queued or holds a resource in the state. A lease alone does not count.
     func isHeld(by request: RequestID) -> Bool {
         core.node.replica.keyspace.coordination.row(of: request) != nil
     }

@@ -14,9 +14,9 @@ final class HoldManager: LoopComponent {
     private let responder: Responder
     private let permissions: PermissionChecker
     private let submitter: CommandSubmitter
-    /// What is held for as long as a client stays connected.
+    /// Resources that are held for as long as their clients stay connected.
     private var table = Holds()
-    /// When something that is held must be seen to.
+    /// When the next hold must be renewed.
     private var deadline = Instant.never
 
     init(
@@ -57,7 +57,7 @@ final class HoldManager: LoopComponent {
         }
     }
 
-    /// Begins to hold a lease for a client, with the answer as the stream's first line.
+    /// Starts holding a lease for a client. The response becomes the stream's first line.
     func begin(
         _ lease: Lease, _ plan: WritePlan, _ request: RequestID, on handle: RequestHandle,
         _ response: HTTP.Response, _ member: HeldMember?
@@ -65,7 +65,8 @@ final class HoldManager: LoopComponent {
         guard let options = plan.hold else { return }
         let isHeld = submitter.isHeld(by: request)
         let end: CoordinationCommand? =
-            !options.endsAtOnce ? nil : isHeld ? .abandon(request) : .act(AnyAction(RevokeLease(id: lease.id)))
+            !options.endsAtOnce
+            ? nil : isHeld ? .abandon(request) : .act(AnyAction(RevokeLease(id: lease.id)))
         if let end, let denial = permissions.denial(ofEnd: end, on: handle) {
             return responder.send(
                 handle,
@@ -81,7 +82,7 @@ final class HoldManager: LoopComponent {
         }
         transport.watch(handle)
         let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
-        // It is renewed at once, which tells exactly until when it is held.
+        // Renew immediately, to learn exactly how long the lease is valid.
         table[handle] = Hold(
             lease: lease.id, seat: isHeld ? request : nil, timeToLive: timeToLive, atEnd: end, renewAt: now,
             isSafeUntil: now + timeToLive, member: member)
@@ -89,7 +90,7 @@ final class HoldManager: LoopComponent {
         sendAssignment(to: handle)
     }
 
-    /// Renews what is due, and ends what can't be known to be held any more.
+    /// Renews the holds that are due, and ends those whose lease may have expired.
     private func renewDue() {
         for handle in table.takeDue(at: now) {
             guard var hold = table[handle] else { continue }
@@ -102,7 +103,7 @@ final class HoldManager: LoopComponent {
             var isSilent = hold.renewAt <= now && transport.silence(of: handle) > LongPollManager.maxSilence
             if isPlanted(.renewsForVanished) { isSilent = false }
             if isSilent {
-                // What is held must not outlast a client that has vanished by more than its time to live.
+                // A hold must not outlast a dead client by more than its time to live.
                 hold.renewAt = now + min(Self.renewalInterval(hold.timeToLive), .seconds(1))
             } else if hold.renewAt <= now {
                 let token = core.pending.insert(.renewal(handle, since: now))
@@ -116,7 +117,7 @@ final class HoldManager: LoopComponent {
         deadline = table.nextDue()
     }
 
-    /// A third of the time to live, so that two may fail; and often enough to be a sign of life.
+    /// A third of the time to live, so that two renewals may fail, and short enough to serve as a heartbeat.
     private static func renewalInterval(_ timeToLive: Instant.Span) -> Instant.Span {
         min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(10))
     }
@@ -127,7 +128,7 @@ final class HoldManager: LoopComponent {
             return endLost(handle, hold)
         }
         if let seat = hold.seat, !submitter.isHeld(by: seat) {
-            return end(handle, .notHolder, "it was taken away")
+            return end(handle, .notHolder, "it was released or revoked by another request")
         }
         hold.timeToLive = .milliseconds(Int(lease.terms.timeToLive))
         hold.isSafeUntil = start + hold.timeToLive
@@ -136,7 +137,7 @@ final class HoldManager: LoopComponent {
         let line = responder.nativeAPI.holdLine(
             lease: lease.id, renewedAt: wall, remaining: (hold.isSafeUntil - now).milliseconds)
         if !transport.write(handle, line) {
-            end(handle, .overloaded, "the client does not read")
+            end(handle, .overloaded, "the client is not reading the stream")
         }
     }
 
@@ -146,7 +147,7 @@ final class HoldManager: LoopComponent {
         }
         let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
         guard timeToLive != hold.timeToLive else { return }
-        // It was given another time, perhaps one that is over before the next renewal.
+        // The time to live has changed, and the lease may now expire before the next renewal.
         var hold = hold
         hold.timeToLive = timeToLive
         hold.isSafeUntil = min(hold.isSafeUntil, now + timeToLive)
@@ -163,7 +164,7 @@ final class HoldManager: LoopComponent {
         end(handle, .memberFenced, NativeAPI.fencedDetail(worker: member.worker, group: member.group))
     }
 
-    /// Ends a stream with a problem: what it held is not held any more, or not for certain.
+    /// Ends a hold's stream with an error, because the resource is, or may be, no longer held.
     func end(_ handle: RequestHandle, _ code: ProblemCode, _ detail: String) {
         table[handle] = nil
         let line = responder.nativeAPI.errorLine(code, detail: detail, context: core.responseContext())
@@ -171,20 +172,20 @@ final class HoldManager: LoopComponent {
         transport.endStream(handle, line)
     }
 
-    /// A client is gone for which something was held.
+    /// Releases the hold of a client that has disconnected.
     private func remove(_ handle: RequestHandle) {
         guard let hold = table[handle] else { return }
         table[handle] = nil
         release(hold, of: handle)
     }
 
-    /// Gives up what was held. If other users have attached something meanwhile, the lease is left to expire.
+    /// Releases a hold. If other users have attached something meanwhile, the lease is left to expire.
     func release(_ hold: Hold, of handle: RequestHandle) {
         guard let command = hold.atEnd, permissions.denial(ofEnd: command, on: handle) == nil else { return }
         submitter.submitInternal(command)
     }
 
-    /// Ends everything that is held: the node stops.
+    /// Ends all holds at shutdown.
     func endAll() {
         for handle in table.handles {
             remove(handle)
@@ -192,7 +193,7 @@ final class HoldManager: LoopComponent {
         }
     }
 
-    /// The lease under which an outcome gave something that may be held.
+    /// Returns the lease of an outcome that can be held.
     func heldLease(_ outcome: Outcome) -> Lease? {
         switch outcome {
         case .coordinated(.lease(.granted(let lease))), .coordinated(.lease(.renewed(let lease))): lease
@@ -205,15 +206,15 @@ final class HoldManager: LoopComponent {
         }
     }
 
-    /// A member's assignment has changed.
+    /// Handles a change of a member's assignment.
     func groupMemberChanged(_ row: RowKey) {
         guard !table.isEmpty, let lease = core.node.replica.keyspace.lease(ofMemberAt: row) else { return }
         for handle in table.handles(holding: RowKey(.lease, lease)) { sendAssignment(to: handle) }
     }
 
-    /// Tells a stream what its member owns, if it does not know that yet. Of several changes in one turn the
-    /// last one is told: none of them matters by itself, since nothing is another member's before this one
-    /// has acknowledged a generation without it.
+    /// Sends a stream its member's assignment, if that is new. Of several changes in one turn only the last
+    /// is sent. That is safe because a partition moves to another member only after this one has acknowledged
+    /// a generation without it.
     private func sendAssignment(to handle: RequestHandle) {
         guard var hold = table[handle], var member = hold.member,
             // A fenced process must not learn its successor's tokens.
@@ -225,13 +226,13 @@ final class HoldManager: LoopComponent {
         hold.member = member
         table[handle] = hold
         if !transport.write(handle, responder.nativeAPI.assignmentLine(assignment)) {
-            end(handle, .overloaded, "the client does not read")
+            end(handle, .overloaded, "the client is not reading the stream")
         }
     }
 }
 
 extension HeldMember {
-    /// The member that a request has made or renewed, if it has.
+    /// The member that a request has added or renewed, if any.
     init?(_ outcome: Outcome) {
         guard case .joined(let assignment, _, _)? = outcome.given(GroupOutcome.self) else { return nil }
         self.init(

@@ -150,7 +150,7 @@ final class HostedReplica: LoopComponent {
         case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
         case .transition(let transition): leadership.recordTransition(transition)
         case .deliver, .messageEnded, .announced, .traced: delegate.perform(effect)
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Done by the node.
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled inside `Node`.
         }
     }
 
@@ -185,7 +185,7 @@ final class HostedReplica: LoopComponent {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
         case .taking(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
-        // It is tried again until what is held has run out.
+        // A renewal is retried until the hold expires.
         case .renewal, .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended,
             nil:
             break
@@ -215,7 +215,7 @@ final class HostedReplica: LoopComponent {
         }
     }
 
-    /// The thing with this row changed. A lease that is gone ends the stream that held it.
+    /// Handles a change of a resource's row. A lease that has ended also ends the stream that held it.
     private func rowChanged(_ row: RowKey, _ delegate: some HostedReplicaDelegate) {
         streams.stir(.seat(row))
         coordination.retryOldest(at: row)
@@ -225,7 +225,8 @@ final class HostedReplica: LoopComponent {
         holds.rowChanged(row)
     }
 
-    /// The state was replaced by a snapshot: what was told meanwhile was not heard here.
+    /// Rechecks all waiters and holds after a snapshot replaced the state, because their notifications were
+    /// missed.
     private func stateReplaced(_ delegate: some HostedReplicaDelegate) {
         streams.stirAll()
         holds.stateReplaced()
@@ -242,7 +243,7 @@ final class HostedReplica: LoopComponent {
         core.pending.isEmpty && waiters.isEmpty && reads.backgroundReadCount == 0 && membershipWaits.isEmpty
     }
 
-    /// Ends what is held back and what is told: the node stops.
+    /// Ends all waiting requests and streams at shutdown.
     func endLongRequests() {
         waiters.endAll()
         longPolls.resumeDue()

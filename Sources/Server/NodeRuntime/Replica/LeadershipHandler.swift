@@ -18,7 +18,7 @@ final class LeadershipHandler: EnvironmentAccess {
     private let peerSender: PeerSender
     private let longPolls: LongPollManager
     private let transitions: TransitionRecorder
-    /// Why a move of leadership failed, while those who wait for it are told.
+    /// Why a leadership transfer failed. Set while the waiting clients are notified.
     private var failedTransfer: String?
 
     init(
@@ -105,7 +105,7 @@ final class LeadershipHandler: EnvironmentAccess {
         let name = target.flatMap { roster.member($0)?.name } ?? "no member"
         switch outcome {
         case .newTerm, .alreadyLeader, .superseded, .steppedDown: return
-        case .notLeader: failedTransfer = "this node does not lead"
+        case .notLeader: failedTransfer = "this node is not the leader"
         case .noSuchVoter: failedTransfer = "\(name) can't lead"
         case .timedOut: failedTransfer = "\(name) did not take over within an election timeout"
         }
@@ -114,7 +114,7 @@ final class LeadershipHandler: EnvironmentAccess {
         failedTransfer = nil
     }
 
-    /// The role, the term or the leader changed.
+    /// Handles a change of the role, the term or the leader.
     func recordTransition(_ transition: Consensus.Transition) {
         let leader = transition.leader.flatMap { roster.member($0) }
         if leader?.name != core.leaderHint?.name || transition.to == .leader {

@@ -12,7 +12,7 @@ final class ReplicaCore: EnvironmentAccess {
     let environment: NodeEnvironment
     /// Never bind this to a variable on a hot path: a copy retains every buffer of the store.
     var node: Node
-    /// Whether the node has its vote, and what it does to have it.
+    /// Whether the node may vote, and its progress towards that.
     var eligibility: Entitlement
     var pending = RequestTable()
     var leaderHint: AnswerContext.Leader?
@@ -30,30 +30,30 @@ final class ReplicaCore: EnvironmentAccess {
         requestIDs = RequestIDs(seed: seed)
     }
 
-    /// Steps the node; its effects are carried out at the end of the turn.
+    /// Passes an event to the node. Its effects are performed at the end of the turn.
     func step(_ event: NodeEvent) { node.step(event, at: now, wall: logTime) }
 
     var deadline: Instant { Self.deadline(of: &node) }
 
-    /// Taken in its place: to ask for a property copies the node.
+    /// Passed `inout`, because reading the property would copy the node.
     private static func deadline(of node: inout Node) -> Instant { node.deadline }
 
     func nextRequestID() -> RequestID { requestIDs.next(at: wall) }
 
-    /// What every answer tells of the node.
+    /// Returns the node state that every response includes.
     func responseContext() -> AnswerContext {
         AnswerContext(
             revision: node.replica.keyspace.revision, term: node.replica.raft.term, leader: leaderHint)
     }
 
-    /// How long ago this node was last known to be current, in milliseconds; nil if it was not since its
-    /// start.
+    /// The time since this node was last known to be current, in milliseconds; nil if it has not been current
+    /// since it started.
     var lagMilliseconds: Int64? { node.replica.currentAsOf.map { max(0, (now - $0).milliseconds) } }
 
     /// Why the node has no vote; nil if it has one.
     var missingVote: String? { eligibility.missingVote { name(of: $0) } }
 
-    /// How long timers of the state still run by this node's clock, for those who ask.
+    /// Returns a function that gives a replicated timer's remaining time by this node's clock.
     func timeLeft() -> @Sendable (UInt64) -> Int64? {
         let (queue, now) = (node.replica.timers, now)
         return { number in queue.deadline(of: number).map { max(0, ($0 - now).milliseconds) } }

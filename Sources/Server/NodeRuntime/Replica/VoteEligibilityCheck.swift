@@ -10,9 +10,9 @@ import WAL
 /// Asks the peers at startup whether the cluster is new, and whether they remember more of this node than its
 /// data directory holds. `Entitlement` decides; this is its I/O.
 final class VoteEligibilityCheck: LoopComponent {
-    /// Where a node is asked by another one that has just started.
+    /// The route at which a node that has just started polls its peers.
     static let path = "/peer/standing"
-    /// Numbers from here on are those of such questions, not of batches.
+    /// Batch numbers from here on identify these polls, not message batches.
     private static let firstQueryNumber: UInt64 = 1 << 62
 
     let environment: NodeEnvironment
@@ -23,7 +23,7 @@ final class VoteEligibilityCheck: LoopComponent {
     private let validator: PeerValidator
     private let peerSender: PeerSender
     private let formatLevels: FormatLevelManager
-    /// When people are told next what the node's vote waits for.
+    /// When to next log why the node has no vote.
     private var nextWarning = Instant.never
 
     init(
@@ -73,20 +73,20 @@ final class VoteEligibilityCheck: LoopComponent {
         case .rejoins(isOldCopy: true):
             report(
                 .warning(
-                    "the data folder is an older copy: others remember more of this node, which has no vote "
-                        + "until it holds everything again"))
+                    "the data directory is an older copy: peers remember a later state of this node, "
+                        + "which has no vote until it has caught up"))
         case .rejoins(isOldCopy: false):
             report(
                 .warning(
-                    "the data folder is new, but the cluster is not: this node has no vote until it holds "
-                        + "everything again"))
-        case .isBack: report(.warning("this node holds everything again and has its vote back"))
-        case .failed(let error): report(.warning("can't write down whether the node has its vote: \(error)"))
+                    "the data directory is new, but the cluster is not: this node has no vote until it "
+                        + "has caught up"))
+        case .isBack: report(.warning("this node has caught up and has its vote back"))
+        case .failed(let error): report(.warning("can't persist whether the node may vote: \(error)"))
         case nil: break
         }
     }
 
-    /// A member that has just started asks.
+    /// Responds to the poll of a member that has just started.
     func respondToQuery(_ request: Request, on handle: RequestHandle) {
         let id = validator.sender(in: request)
         if let id, validator.rejectsHistory(of: request, from: id, on: handle) { return }
@@ -96,9 +96,9 @@ final class VoteEligibilityCheck: LoopComponent {
         }
         guard let peer = roster.peers.first(where: { $0.id == id }) else {
             return responder.rejectPeer(
-                handle, .misdirectedHost, "another node is meant; this is \(roster.own)")
+                handle, .misdirectedHost, "the request is for another node; this is \(roster.own)")
         }
-        // It may have moved: then the old place does not answer, and it is sought at the new one.
+        // The peer may have moved. If its old URL does not respond, the new one is tried.
         if let url = request.fieldText("parley-peer-url"), url != roster.member(peer.id)?.url {
             environment.roster.announce(url, for: peer.id)
             peerSender.greet(peer.id)
@@ -108,12 +108,13 @@ final class VoteEligibilityCheck: LoopComponent {
         transport.respond(to: handle, response)
     }
 
-    /// Whether the report is about such a question.
+    /// Handles a transport report if it belongs to a startup poll, and returns whether it did.
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
         case .answered(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
             var reply = status == 200 ? Testimony(decoding: body) : nil
-            // This is what the release before says to what it does not know; anybody else may say 404, too.
+            // The previous release responds like this to an unknown peer route. The status alone is not
+            // enough, because any server may return 404.
             if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") {
                 reply = .unaware
                 formatLevels.recordLegacyPeer()

@@ -51,7 +51,7 @@ final class CoordinationHandler: EnvironmentAccess {
 
     /// Ends a request that waits in the replicated state.
     func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
-        // Only the node's own end comes before that of the request.
+        // This waiter has no deadline, so the node must be shutting down.
         longPolls.cancel(waiter)
         let code = plan.once == nil ? ProblemCode.shuttingDown : .outcomeUnknown
         responder.reject(waiter.handle, code, plan.traits, requestID: request)
@@ -67,8 +67,8 @@ final class CoordinationHandler: EnvironmentAccess {
             responder.api.render(write: plan, outcome: outcome, context: core.responseContext()))
     }
 
-    /// The command of a request was applied, and was not refused. It may have to wait; and a client that has
-    /// gone meanwhile must not hold anything.
+    /// Handles a coordination command that was applied and accepted. The request may have to wait, and a
+    /// client that has disconnected must not keep what it acquired.
     func finish(
         _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
     ) {
@@ -93,7 +93,8 @@ final class CoordinationHandler: EnvironmentAccess {
         holds.begin(lease, plan, id, on: handle, response, HeldMember(outcome))
     }
 
-    /// The client is gone before it could hear what it was given. If it has a key it may come back for it.
+    /// Releases what a client acquired if it disconnected before the response. With an idempotency key it may
+    /// retry instead.
     private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
         guard plan.once == nil else { return }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
@@ -105,13 +106,14 @@ final class CoordinationHandler: EnvironmentAccess {
         submitter.submitInternal(.act(AnyAction(RevokeLease(id: lease.id))))
     }
 
-    /// A client waits for the end of a request that waits in the state: its own, or the one that it repeats.
+    /// Makes a client wait for a request that is queued in the replicated state: its own, or the original
+    /// that it retries.
     func wait(
         for request: RequestID, _ plan: WritePlan, on handle: RequestHandle, isRepeat: Bool = false
     ) {
         guard transport.isWaiting(handle) else { return }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
-            // With a key the client may come back for its place.
+            // With an idempotency key the client may retry and keep its queue position.
             if plan.once == nil { submitter.abandon(request) }
             return
         }
@@ -122,7 +124,7 @@ final class CoordinationHandler: EnvironmentAccess {
         transport.watch(handle)
     }
 
-    /// A request that waited in the state has come to its end.
+    /// Responds to the clients of a queued request that has completed.
     func settle(_ id: RequestID, _ outcome: Outcome) {
         for waiter in waiters.take(endOf: id) {
             guard case .end(_, let plan, let isRepeat) = waiter.cause else { continue }
@@ -133,15 +135,15 @@ final class CoordinationHandler: EnvironmentAccess {
         }
     }
 
-    /// The state was replaced by a snapshot: requests may have come to their ends unheard.
+    /// Checks the queued requests after a snapshot replaced the state, because some may have completed
+    /// unnoticed.
     func stateReplaced() {
         for request in waiters.requests {
             switch core.node.replica.keyspace.seatOutcome(of: request) {
             case .waiting: continue
             case .granted(let grant): settle(request, .coordinated(.seat(.granted(grant))))
             default:
-                // It came to an end that nobody remembers. A party that arrives again is told where it
-                // stands.
+                // The outcome is no longer recorded. A barrier party that arrives again learns its status.
                 for waiter in waiters.take(endOf: request) {
                     guard case .end(_, let plan, _) = waiter.cause else { continue }
                     transport.watch(waiter.handle, false)
@@ -151,8 +153,8 @@ final class CoordinationHandler: EnvironmentAccess {
         }
     }
 
-    /// Whether a request that came back with nothing waits for something to change: for a message, or for the
-    /// queue itself, which begins with its first message.
+    /// Returns whether a request with an empty result now waits: for a message, or for the queue itself,
+    /// which its first message creates.
     private func parkForRetry(_ plan: WritePlan, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
         guard let options = plan.repeats else { return false }
         guard outcome.isEmptyReceive || outcome.isMissingQueue else {
@@ -173,15 +175,15 @@ final class CoordinationHandler: EnvironmentAccess {
         return true
     }
 
-    /// A request was refused. If it was one that was tried again, the next one tries in its place, a moment
-    /// later: where one was refused because there is no leader or too much to do, so would they all be.
+    /// Called when a request is rejected. If it was a retry, the next waiter retries after a short delay,
+    /// because without a leader or under overload all of them would be rejected.
     func endAttempt(_ plan: WritePlan, on handle: RequestHandle) {
         guard waiters.finishTry(handle) else { return }
         for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
     }
 
-    /// Lets the one that has waited longest for a row try again: each change of the row lets one try, and
-    /// whoever gets something lets the next one.
+    /// Retries the oldest request that waits for a row. Each change of the row triggers one retry, and each
+    /// successful retry triggers the next.
     func retryOldest(at row: RowKey) {
         guard !waiters.isEmpty, waiters.has(.row(row)) else { return }
         let keyspace = core.node.replica.keyspace

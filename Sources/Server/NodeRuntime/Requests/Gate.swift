@@ -6,29 +6,29 @@ import Primitives
 import Synchronization
 import TLS
 
-/// Who is let in, by what the connection shows: plain text or not, a certificate, the cluster's key. What
-/// somebody may do who is let in is asked elsewhere.
+/// Admits requests based on transport credentials: TLS, a client certificate, or the cluster key.
+/// Authorization is checked elsewhere.
 final class Gate: Sendable {
     let keyring: PeerKeyring
     private let api: NativeAPI
     private let speaksTLS: Bool
-    /// Whether clients have to show certificates, unless users are asked for.
+    /// Whether clients must present certificates while authentication is off.
     let asksClients: Bool
-    /// Whether nodes are recognised by their certificates.
+    /// Whether nodes are identified by their certificates.
     private let identifiesPeers: Bool
     private let hasKeys: Bool
-    /// Whether everybody has to say by a token, a password or a certificate which user he is.
+    /// Whether every client must authenticate as a user, with a token, a password or a certificate.
     private let usersAreAsked = Atomic<Bool>(false)
-    /// Whether all members show that they know the key: earlier releases don't.
+    /// Whether all members prove the cluster key. Earlier releases don't.
     private let peersProve = Atomic<Bool>(true)
     private let allowsInsecure, isExposed: Bool
-    /// Whom it has refused before the body was read, and was not asked about yet.
+    /// The requests rejected before their bodies were read that have not been collected yet.
     private let refused = Mutex<[Refused]>([])
-    /// Whether there are any.
+    /// Whether there are rejections to collect.
     var hasRefused: Bool { mayHaveRefused.load(ordering: .relaxed) }
     private let mayHaveRefused = Atomic<Bool>(false)
 
-    /// Somebody who was refused.
+    /// A request that was rejected before its body was read.
     struct Refused { let request: AuditedRequest, visitor: Visitor, problem: ProblemCode }
     private let listen: String
 
@@ -51,10 +51,10 @@ final class Gate: Sendable {
     /// Sets whether peers must prove the cluster key, which releases of level 1 can't.
     func requireKey(_ isRequired: Bool) { peersProve.store(isRequired, ordering: .relaxed) }
 
-    /// Users are asked for from now on, or not any more.
+    /// Sets whether user authentication is enabled.
     func ask(forUsers areAsked: Bool) { usersAreAsked.store(areAsked, ordering: .relaxed) }
 
-    /// Refuses who must not send a body.
+    /// The HTTP server's check, which rejects a request before its body is read.
     var admit: HTTPServer.Admission {
         { [self] request, visitor in
             guard let refusal = refusal(of: request, from: visitor) else { return nil }
@@ -67,7 +67,7 @@ final class Gate: Sendable {
         }
     }
 
-    /// Whom it has refused since it was asked last.
+    /// Removes and returns the recorded rejections.
     func takeRefusals() -> [Refused] {
         mayHaveRefused.store(false, ordering: .relaxed)
         return refused.withLock { refused in
@@ -76,7 +76,7 @@ final class Gate: Sendable {
         }
     }
 
-    /// What is answered to who is not let in.
+    /// Returns the error response for a request that is not admitted, or nil if it is.
     func refusal(of request: Request, from visitor: Visitor) -> Response? {
         guard let code = fault(of: request, from: visitor) else {
             return nil
@@ -98,17 +98,18 @@ final class Gate: Sendable {
 
     private func admitsPeer(_ request: Request, from visitor: Visitor) -> Bool {
         if isProvenPeer(request, from: visitor) { return true }
-        // Releases that prove nothing speak no TLS either.
+        // Releases that send no proof do not support TLS either.
         if hasKeys || identifiesPeers, !allowsInsecure {
             return !speaksTLS && !peersProve.load(ordering: .relaxed)
         }
         guard keyring.isEnforced else { return true }
-        // The first hands out nothing to its caller, and the second checks the token itself.
+        // The first route reveals nothing to its caller, and the second checks the token itself.
         return request.path.elementsEqual(PeerKeyring.path.utf8)
             || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
     }
 
-    /// The operator's credentials outlast a restore and can be revoked, so the proof is no substitute for them.
+    /// The operator's credentials outlast a restore and can be revoked, so the proof is no substitute for
+    /// them.
     private func admitsRestoredPeer(_ request: Request) -> Bool {
         (allowsInsecure || !hasKeys && !identifiesPeers)
             && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
@@ -123,7 +124,7 @@ final class Gate: Sendable {
 
     /// Whether a request has the credentials of a node, or the cluster has none to check.
     func isProvenPeer(_ request: Request, from visitor: Visitor) -> Bool {
-        // First, because it also notices a secret that differs.
+        // Checked first, because it also detects a secret that differs.
         let hasSecret = keyring.checkSecret(of: request)
         if visitor.certificate?.isNode == true || hasKeys && keyring.showsKey(request) { return true }
         // The operator's credentials can be revoked, so the generated secret is no substitute for them.
@@ -131,26 +132,32 @@ final class Gate: Sendable {
         return allowsInsecure && hasSecret
     }
 
-    /// What orchestrators ask, who have no certificates.
+    /// Whether this is a health probe. Orchestrators send those without certificates.
     private func isProbe(_ request: Request) -> Bool {
         ["/livez", "/readyz", "/startupz"].contains { request.path.starts(with: $0.utf8) }
     }
 
-    /// What an operator should know if the node can be reached from other machines.
+    /// Security warnings for a node that is reachable from other machines.
     var notes: [String] {
         guard isExposed else { return [] }
         let asksUsers = usersAreAsked.load(ordering: .relaxed)
         var notes: [String] = []
         if allowsInsecure {
-            notes.append("--allow-insecure: who speaks plain text, or shows nothing, is served as well")
+            notes.append(
+                """
+                --allow-insecure: plain-text requests and clients without a certificate or key are served as \
+                well
+                """
+            )
         }
-        if !speaksTLS { notes.append("requests come in plain text: see `parley certs --help`") }
+        if !speaksTLS { notes.append("requests are not encrypted: see `parley certs --help`") }
         if !asksClients, !asksUsers {
-            notes.append("everybody who reaches \(listen) can read and change everything: see /help/security")
+            notes.append(
+                "any client that reaches \(listen) can read and change everything: see /help/security")
         } else if !identifiesPeers, !hasKeys, !keyring.isRequired {
             notes.append(
-                "everybody who reaches \(listen) can act as a node until the cluster is at format level 3: "
-                    + "--cluster-key-file prevents that")
+                "any client that reaches \(listen) can act as a node until the cluster is at format "
+                    + "level 3: --cluster-key-file prevents that")
         }
         return notes
     }

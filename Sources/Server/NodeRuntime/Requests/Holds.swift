@@ -1,51 +1,51 @@
-// What is held for connected clients, found by connection, by lease and by when it must be seen to: there may
-// be as many as connections, and each turn is to look only at those that it is about.
+// Leases held for connected clients, indexed by connection, lease and due time. There may be one per
+// connection, so a turn must touch only those that are affected.
 import Primitives
 import Store
 
-/// Something that is held under a lease for as long as a client stays connected, and renewed meanwhile.
+/// A lease that the node renews for as long as its client stays connected.
 struct Hold {
     var lease: String
-    /// The request by which a lock or the like is held under the lease, if that is what is held.
+    /// The request that acquired a lock or similar resource under the lease, if any.
     var seat: RequestID?
     var timeToLive: Instant.Span
-    /// What is done when the client is gone; nil: the lease's time runs out.
+    /// The command to run when the client disconnects; nil to let the lease expire.
     var atEnd: CoordinationCommand?
-    /// When it is renewed next.
+    /// The time of the next renewal.
     var renewAt: Instant
-    /// Until when it is certain that the lease has not expired: counted from when the last renewal that was
-    /// applied had been asked for.
+    /// The lease cannot expire before this time, which is counted from when the last applied renewal was
+    /// proposed.
     var isSafeUntil: Instant
-    /// The member of a group that the lease is for, if that is what is held.
+    /// The group member that the lease belongs to, if any.
     var member: HeldMember?
 
-    /// When it must be seen to.
+    /// When the hold next needs attention.
     var due: Instant { min(renewAt, isSafeUntil) }
 }
 
-/// A member of a group, whose stream tells what it owns.
+/// A group member whose stream reports its assignments.
 struct HeldMember {
     var group: String
     var worker: String
-    /// The last generation that the stream was told.
+    /// The last generation sent on the stream.
     var generation: UInt64
 }
 
-/// Everything that is held.
+/// All holds of this node.
 struct Holds {
     private var byHandle: [RequestHandle: Hold] = [:]
     private var byLease: [RowKey: [RequestHandle]] = [:]
-    /// An entry counts only if it tells when its hold is due.
+    /// An entry is stale unless it matches its hold's due time.
     private var agenda = Agenda<RequestHandle>()
 
     var isEmpty: Bool { byHandle.isEmpty }
     var count: Int { byHandle.count }
-    /// How many entries stand for them, outdated ones included.
+    /// The number of timer entries, including stale ones.
     var entryCount: Int { agenda.count }
-    /// The connections, in a fixed order.
+    /// The connections, in a deterministic order.
     var handles: [RequestHandle] { byHandle.keys.sorted { $0.slot < $1.slot } }
 
-    /// The connections for which a lease is held, by the lease's row.
+    /// Returns the connections that hold the lease with this row.
     func handles(holding row: RowKey) -> [RequestHandle] { byLease[row] ?? [] }
 
     subscript(_ handle: RequestHandle) -> Hold? {
@@ -62,13 +62,14 @@ struct Holds {
         }
     }
 
-    /// When the first must be seen to.
+    /// Returns the earliest due time.
     mutating func nextDue() -> Instant {
         while let first = agenda.first, byHandle[first.id]?.due != first.at { agenda.removeFirst() }
         return agenda.first?.at ?? .never
     }
 
-    /// The connections whose holds must be seen to. Each must be given its next time, or end.
+    /// Removes and returns the connections whose holds are due. The caller must reschedule or end each of
+    /// them.
     mutating func takeDue(at now: Instant) -> [RequestHandle] {
         var (handles, taken): ([RequestHandle], Set<RequestHandle>) = ([], [])
         while nextDue() <= now, let first = agenda.first {

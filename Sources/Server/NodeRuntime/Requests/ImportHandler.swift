@@ -39,12 +39,12 @@ final class ImportHandler: LoopComponent {
         core.nextRequestID().sent(by: callers.known(on: handle))
     }
 
-    /// Gives each paused import another step.
+    /// Advances each paused import by one step.
     private func resumePaused() {
         for importing in core.pending.takePausedImports() { advance(importing) }
     }
 
-    /// Takes an import one step further, after the outcome of its last command if it had one.
+    /// Advances an import by one step, given the outcome of its last command if it had one.
     func advance(_ importing: PendingRequest.Importing, after outcome: BatchOutcome? = nil) {
         let start = Clock.now()
         if let outcome { importing.plan.record(outcome) }

@@ -1,22 +1,21 @@
-// Answers that take long to make, as lists of many megabytes do, are made on a thread of their own, from the
-// state that the question found: the node loop goes on meanwhile.
+// Responses that are slow to render, such as listings of many megabytes, are rendered on a separate thread
+// from a copy of the state, so that the node loop is not blocked.
 import API
 import Platform
 import Primitives
 import Store
 
-/// A read that is to be answered away from the node loop.
+/// A read to be rendered off the node loop.
 struct LongRead: Sendable {
     let handle: RequestHandle
     let plan: ReadPlan
     let keyspace: Keyspace
     var context: AnswerContext
-    /// Until when the answer may wait for news, and whether that time is up.
+    /// Until when the read may wait for a change, and whether that time has passed.
     let deadline: Instant
     let isFinal: Bool
 }
 
-/// What came of it.
 struct LongReadResult: Sendable {
     let handle: RequestHandle
     let plan: ReadPlan
@@ -24,7 +23,7 @@ struct LongReadResult: Sendable {
     let deadline: Instant
 }
 
-/// The thread that makes long answers, one after another.
+/// The thread that renders large responses, one at a time.
 struct ReadLoop: ~Copyable {
     private let api: NativeAPI
     /// Nil ends the thread.
@@ -43,7 +42,7 @@ struct ReadLoop: ~Copyable {
         while true {
             inbox.wait(until: .never, into: &batch)
             for place in batch.indices {
-                // Given up at once: the store copies what it changes as long as others hold it.
+                // Release the state promptly: the store copies on write while another reference exists.
                 guard let read = batch[place].take() else { return }
                 let answer = api.render(
                     read: read.plan, keyspace: read.keyspace, context: read.context, isFinal: read.isFinal)
@@ -58,37 +57,37 @@ struct ReadLoop: ~Copyable {
     }
 }
 
-/// The body of an answer that is sent in parts.
+/// A response body that is sent in chunks.
 struct LongBody: Sendable {
     enum Source: Sendable {
-        /// Lines that are made as the client takes them.
+        /// Lines that are rendered as the client reads them.
         case lines(RangeLines)
-        /// Bytes that are there already, and how many of them were given.
+        /// An already rendered body, and the number of bytes sent.
         case bytes([UInt8], given: Int)
     }
 
     private var source: Source
-    /// A part that the connection had no room for.
+    /// A chunk that the connection could not accept yet.
     private(set) var waiting: [UInt8]?
 
     init(_ source: Source) { self.source = source }
 
-    /// Bodies with more bytes are sent in parts although they are there already.
+    /// Larger bodies are sent in chunks even if they are already rendered.
     static var least: Int { 4 << 20 }
-    /// Bytes of a part.
+    /// The chunk size in bytes.
     static var part: Int { 128 << 10 }
 
-    /// The memory that it holds.
+    /// The memory that the body occupies, in bytes.
     var byteCount: Int {
         if case .bytes(let bytes, _) = source { bytes.count } else { waiting?.count ?? 0 }
     }
 
-    /// Whether the next part has to be built, and so takes more memory.
+    /// Whether the next chunk has to be rendered, which takes more memory.
     var needsMemory: Bool {
         if case .lines = source { waiting == nil } else { false }
     }
 
-    /// The next part; nil at the end.
+    /// Returns the next chunk; nil at the end.
     mutating func next() -> [UInt8]? {
         if let waiting = waiting.take() { return waiting }
         switch source {
@@ -104,6 +103,6 @@ struct LongBody: Sendable {
         }
     }
 
-    /// Keeps a part until the connection has sent everything before it.
+    /// Keeps a chunk until the connection has sent everything before it.
     mutating func putBack(_ part: [UInt8]) { waiting = part }
 }

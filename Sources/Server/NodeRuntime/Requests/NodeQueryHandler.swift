@@ -78,7 +78,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         }
     }
 
-    /// Answers a question, or holds it back until what it asks about has come.
+    /// Responds to a local request, or makes it wait for the event that it asks for.
     func attempt(_ plan: LocalPlan, on handle: RequestHandle) {
         let known = plan.freshness.minRevision ?? .zero
         let isAhead = known > core.node.replica.keyspace.revision
@@ -88,7 +88,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         }
         let isUnsure = isAhead || plan.view.names.contains { directory.home(of: $0) == nil }
         if isUnsure, plan.freshness.level != .linearizable {
-            // It may have come just now, and this node not have heard of it yet.
+            // It may have just been created, and this node may not have applied that yet.
             var plan = plan
             plan.freshness.level = .linearizable
             return serve(plan, on: handle)
@@ -123,7 +123,7 @@ final class NodeQueryHandler: EnvironmentAccess {
             if status.whereabouts == .here, !participants.serve(plan, &status, on: handle) { return }
         }
         switch plan.view {
-        // While a turn ends, the term may be a new one already, and the leader still that of the old one.
+        // At the end of a turn the term may already be new while the cached leader is still the old one.
         case .leader where core.leaderHint?.name != core.node.replica.raft.leader.map(roster.name(of:)):
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
         // A learner never campaigns, so it remembers a leader that is long gone.

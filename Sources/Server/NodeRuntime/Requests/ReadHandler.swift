@@ -26,9 +26,9 @@ final class ReadHandler: LoopComponent {
     private let longPolls: LongPollManager
     private let streamer: StreamManager
     private let watches: WatchManager
-    /// How many answers are being made apart.
+    /// The number of responses being rendered on the read thread.
     private(set) var backgroundReadCount = 0
-    /// Reads that wait until history is complete, one for each connection at most.
+    /// Reads that wait until the history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
 
     init(
@@ -85,7 +85,7 @@ final class ReadHandler: LoopComponent {
 
     /// Handles a read whose read index could not be obtained.
     func fail(_ plan: ReadPlan, on handle: RequestHandle, since start: Instant, _ code: ProblemCode) {
-        // It was only asked whether the client knows more than the cluster.
+        // The read round only checked whether the client's revision is ahead of the cluster.
         if case .stale(nil, _) = plan.freshness.level {
             return attempt(plan, on: handle, consistency: .stale, since: start)
         }
@@ -94,7 +94,7 @@ final class ReadHandler: LoopComponent {
 
     private enum ReadPath { case now, later, never }
 
-    /// Whether something may be answered from this node's state now, after a read round, or not.
+    /// Decides whether a read is served from the local state now, after a read round, or not at all.
     private func readPath(
         _ freshness: Freshness, _ traits: RequestTraits, on handle: RequestHandle
     ) -> ReadPath {
@@ -111,7 +111,7 @@ final class ReadHandler: LoopComponent {
             if isPlanted(.oldCopyIsFresh), current == nil { current = environment.startedAt }
             if let current, now - current <= maxLag { return .now }
             if orLinearizable { return .later }
-            let reason = "no leader has confirmed this node's copy since its start: nobody knows its age"
+            let reason = "no leader has confirmed this node's state since it started, so its age is unknown"
             responder.reject(
                 handle, .tooStale, traits, detail: current == nil ? reason : nil, lag: core.lagMilliseconds)
             return .never
@@ -129,7 +129,7 @@ final class ReadHandler: LoopComponent {
         }
     }
 
-    /// Answers a read, or holds it back until its revision is reached or its key has changed.
+    /// Responds to a read, or makes it wait until its revision is reached or its key has changed.
     func attempt(
         _ plan: ReadPlan, on handle: RequestHandle, consistency: AnswerContext.Consistency,
         since start: Instant,
@@ -149,7 +149,7 @@ final class ReadHandler: LoopComponent {
         respond(plan, on: handle, context, until: start + (plan.wait ?? .zero))
     }
 
-    /// Answers a read from the present state, now or when there is news, which it awaits until `deadline`.
+    /// Responds to a read from the current state. A long poll waits for a change until `deadline`.
     private func respond(
         _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, until deadline: Instant
     ) {
@@ -160,7 +160,7 @@ final class ReadHandler: LoopComponent {
         }
     }
 
-    /// Gives a client what a read came to, if that is an answer.
+    /// Sends a read's result to the client. The result must be a response or a stream.
     private func deliver(_ result: ReadAnswer, to plan: ReadPlan, on handle: RequestHandle) {
         switch result {
         case .answer(let response) where !buffers.mayBuffer(response.body.count, on: handle):
@@ -178,11 +178,11 @@ final class ReadHandler: LoopComponent {
                     watch.view, states: streamer.lockStates, core: core, staleness: staleness,
                     api: responder.nativeAPI), head, limit: watch.most, wait: watch.wait, plan.traits,
                 on: handle)
-        case .wait, .long: preconditionFailure("a read without an answer")
+        case .wait, .long: preconditionFailure("the read has no response to send")
         }
     }
 
-    /// For `?explain`: how long it took to be sure of the state, and all until now.
+    /// For `?explain`: the time spent on ReadIndex, and the total so far.
     private func explanation(
         ofReadOn handle: RequestHandle, readIndex: Instant.Span? = nil
     ) -> AnswerContext.Explanation {
@@ -208,24 +208,24 @@ final class ReadHandler: LoopComponent {
         freshness.level == .linearizable ? .linearizable : .stale
     }
 
-    /// The answer to a read as whoever asks may have it, by the rights of this moment.
+    /// Renders the response to a read, filtered by the caller's current permissions.
     private func render(
         _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, isFinal: Bool = false
     ) -> ReadAnswer {
-        // In its place: to ask this object for the state copies it.
+        // Passed `inout`, because reading the property would copy the state.
         func render(from node: inout Node) -> ReadAnswer {
             responder.api.render(
                 read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
         }
         guard let known = callers.known(on: handle) else { return render(from: &core.node) }
-        // Most are answered before any right has changed.
+        // Most reads finish before any permission changes.
         if !permissions.isCurrent(known), let rejection = callers[handle].flatMap(permissions.rejection(of:))
         {
             return .answer(
                 responder.api.problem(NativeAPI.problem(rejection), traits: plan.traits, context: context))
         }
         switch plan.target {
-        // The right to the key is all that there is to look at.
+        // The permission for the key was already checked, so nothing needs filtering.
         case .key, .history: return render(from: &core.node)
         default:
             return responder.api.render(
@@ -234,7 +234,7 @@ final class ReadHandler: LoopComponent {
         }
     }
 
-    /// Answers those who have waited for history, once that is complete.
+    /// Responds to the reads that waited for the history, once it is complete.
     private func resumeHistoricalReads() {
         guard core.node.replica.keyspace.isHistoryComplete else { return }
         for (handle, plan, deadline) in historicalReads where transport.isWaiting(handle) {
@@ -243,7 +243,7 @@ final class ReadHandler: LoopComponent {
         historicalReads = []
     }
 
-    /// Has a read answered from the present state without anybody waiting for it but the client.
+    /// Renders a read on the read thread, from the current state, so that only its client waits for it.
     private func renderInBackground(
         _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, until deadline: Instant,
         isFinal: Bool
@@ -257,19 +257,19 @@ final class ReadHandler: LoopComponent {
         read.context.mayTakeLong = true
         guard longReadQueue.post(read) else {
             return responder.reject(
-                handle, .overloaded, plan.traits, detail: "too many long lists are being made")
+                handle, .overloaded, plan.traits, detail: "too many large listings are in progress")
         }
         backgroundReadCount += 1
         permissions.recordVisibleKeys(of: plan, on: handle)
     }
 
-    /// A long answer is made.
+    /// Handles a response that the read thread has rendered.
     func finishBackgroundRead(_ result: LongReadResult) {
         backgroundReadCount -= 1
         guard transport.isWaiting(result.handle) else { return }
         if case .wait = result.answer {
             let plan = result.plan
-            // The next attempt is filtered by the permissions of its own time.
+            // The next attempt is filtered by the permissions in effect at that time.
             callers[result.handle]?.sight = nil
             return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
         }
@@ -286,7 +286,7 @@ final class ReadHandler: LoopComponent {
             let token = core.pending.insert(.read(handle, plan, since: now))
             return core.step(.read(token: token, deadline: now + staleness.minTimeout))
         }
-        // A node that stops does not wait for a read round.
+        // A node that is shutting down does not wait for a read round.
         let maxLag = plan.freshness.level == .linearizable ? .zero : waiter.cause.maxLag
         if let outage = staleness.outage(maxLag: maxLag) { return longPolls.fail(waiter, outage) }
         attempt(plan, on: handle, consistency: .stale, since: now)

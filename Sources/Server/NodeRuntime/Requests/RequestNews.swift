@@ -1,29 +1,29 @@
 public import Primitives
 
-/// What a node did for a request that its caller traces. Requests without a trace are only counted.
+/// A log event for a traced request. Requests without a trace are only counted.
 public struct RequestNews: Sendable, CustomStringConvertible {
-    /// What was done.
+    /// The kinds of event.
     public enum Deed: Sendable {
-        /// The request was answered, after so long. `problem` is the code of what is wrong, if it is known.
+        /// The response was sent after this duration. `problem` is the error code, if there is one.
         case answered(method: String, route: String, status: Int, problem: String?, took: Instant.Span)
-        /// As the leader, it took a write that a client had given to another node; or refused it.
+        /// The leader accepted or rejected a write that another node forwarded.
         case tookWrite(from: String, refusal: String?)
-        /// A message from another node is in the inbox.
+        /// A message from another node was delivered to the inbox.
         case delivered(from: String, channel: String)
     }
 
-    /// What was done.
+    /// The kind of event and its details.
     public var deed: Deed
     /// The trace, with this node's span.
     public var trace: TraceContext
-    /// The span that this node's is a part of.
+    /// The parent of this node's span.
     public var parent: UInt64
-    /// The request's identifier, if it was given one.
+    /// The request's ID, if it has one.
     public var requestID: String?
-    /// Whether an operator should know.
+    /// Whether the event should be logged as a warning.
     public var isTrouble = false
 
-    /// One line for people.
+    /// A human-readable log line.
     public var description: String {
         switch deed {
         case .answered(let method, let route, let status, let problem, let took):
@@ -31,8 +31,8 @@ public struct RequestNews: Sendable, CustomStringConvertible {
             let fraction = String(1000 + microseconds % 1000).dropFirst()
             let outcome = problem.map { "\(status) \($0)" } ?? "\(status)"
             return "\(method) \(route): \(outcome) in \(microseconds / 1000).\(fraction) ms"
-        case .tookWrite(let peer, nil): return "took a write from \(peer)"
-        case .tookWrite(let peer, let refusal?): return "refused a write from \(peer): \(refusal)"
+        case .tookWrite(let peer, nil): return "accepted a write from \(peer)"
+        case .tookWrite(let peer, let refusal?): return "rejected a write from \(peer): \(refusal)"
         case .delivered(let sender, let channel): return "message from \(sender) in channel \(channel)"
         }
     }

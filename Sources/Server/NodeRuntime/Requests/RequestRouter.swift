@@ -100,7 +100,7 @@ final class RequestRouter: EnvironmentAccess {
             rejection.closes = true
             return responder.send(handle, rejection)
         }
-        // Before authentication, which depends on the state too.
+        // Checked before authentication, which also depends on the state.
         if serviceState.rejects(plan, on: handle) { return }
 
         if hasUsers || visitor.certificate != nil, !core.node.replica.keyspace.access.isEnabled {
@@ -122,7 +122,7 @@ final class RequestRouter: EnvironmentAccess {
         dispatch(plan, of: request, on: handle)
     }
 
-    /// Does what a request asks for, whose sender may have it.
+    /// Executes an authorized request.
     func dispatch(_ plan: Plan, of request: Request, on handle: RequestHandle) {
         if case .deferred(let route) = plan { return parseBody(of: request, route, on: handle) }
         guard acceptsClock(of: request, on: handle) else { return }
@@ -150,7 +150,7 @@ final class RequestRouter: EnvironmentAccess {
         }
     }
 
-    /// Parses the body of a request whose client was admitted, and checks what only the body names.
+    /// Parses the body of an authorized request, and checks the permissions that depend on the body.
     private func parseBody(of request: Request, _ route: RoutePlace, on handle: RequestHandle) {
         let plan = responder.api.plan(for: request)
         inFlight[handle]?.asked = AuditedRequest.of(request, plan, on: route)
@@ -167,7 +167,7 @@ final class RequestRouter: EnvironmentAccess {
         dispatch(plan, of: request, on: handle)
     }
 
-    /// Takes over the time that a request carries. False if it can't be right: then the request was answered.
+    /// Merges the timestamp that a request carries. If it is invalid, rejects the request and returns false.
     private func acceptsClock(of request: Request, on handle: RequestHandle) -> Bool {
         switch responder.nativeAPI.clock(of: request) {
         case .none: return true

@@ -1,4 +1,4 @@
-// Requests that the node has taken and not answered yet.
+// Requests that the node has accepted and not yet responded to.
 import API
 import HTTPServer
 import Primitives
@@ -10,33 +10,33 @@ enum PendingRequest {
     case write(RequestHandle, WritePlan)
     /// An import; its commands are committed one after the other.
     case importing(Importing)
-    /// A read that waits until it may be answered.
+    /// A read that waits for its read round.
     case read(RequestHandle, ReadPlan, since: Instant)
-    /// A question about the node that must be current.
+    /// A linearizable request about the node.
     indirect case local(RequestHandle, LocalPlan)
-    /// A message to somebody whom this node does not know yet.
+    /// A message to a recipient that this node does not know yet.
     indirect case message(RequestHandle, MessagePlan)
-    /// Many messages, of which one is to somebody whom this node does not know yet.
+    /// A batch of messages with a recipient that this node does not know yet.
     indirect case messages(RequestHandle, [MessagePlan], RequestTraits)
-    /// Entries of the log are being read from disk.
+    /// A read of log entries from disk.
     indirect case log(RequestHandle, LocalPlan)
-    /// What is held for a connection is being renewed.
+    /// The renewal of a connection's held lease.
     case renewal(RequestHandle, since: Instant)
-    /// Logged messages are being taken out of an inbox.
+    /// The removal of logged messages from an inbox.
     indirect case taking(Taking)
-    /// A request of which it is not known yet whether its sender may have it.
+    /// A request that has not been authorized yet.
     indirect case asking(RequestHandle, Asking)
     /// A write for which a password is being hashed.
     indirect case secret(RequestHandle, SecretPlan)
-    /// A large body is arriving from a client that may turn out to have no valid credentials.
+    /// A large body that is still arriving from a client that may have no valid credentials.
     case arriving(ConnectionID)
-    /// A command that nobody waits for.
+    /// A command that no client waits for.
     case unattended
 
     struct Taking {
         var inbox: String
         var numbers: [UInt64]
-        /// Who acknowledged them; nil if they were shown to somebody who takes what is shown.
+        /// The client that acknowledged them; nil if they were consumed on delivery.
         var client: (handle: RequestHandle, plan: LocalPlan)?
     }
 
@@ -53,8 +53,8 @@ enum PendingRequest {
         }
     }
 
-    /// The client that waits for it, and whether its permissions are checked again before it has any effect:
-    /// those of a command are when it is applied.
+    /// The waiting client, and whether its permissions are checked again before the request takes effect. A
+    /// command's are checked when it is applied.
     fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
         case .write(let handle, _), .asking(let handle, _), .secret(let handle, _):
@@ -69,7 +69,7 @@ enum PendingRequest {
     }
 }
 
-/// The requests that wait for the replica, by the token that it knows them by.
+/// The requests that wait for the replica, by the token that identifies them to it.
 struct RequestTable {
     private var byToken: [UInt64: PendingRequest] = [:]
     private var lastToken: UInt64 = 0
@@ -112,14 +112,14 @@ struct RequestTable {
         return staying
     }
 
-    /// Takes out all requests, oldest first; the replica's answers to them will find nobody.
+    /// Removes and returns all requests, oldest first. The replica's later results for them are ignored.
     mutating func removeAll() -> [PendingRequest] {
         defer { byToken = [:] }
         return byToken.sorted { $0.key < $1.key }.map(\.value)
     }
 }
 
-/// Makes request ids: the time, then bits of this process and a counter.
+/// Generates request IDs from the time, a per-process value and a counter.
 struct RequestIDs {
     private let process: UInt64
     private var counter: UInt64

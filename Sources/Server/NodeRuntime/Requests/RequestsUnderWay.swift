@@ -1,25 +1,26 @@
-// What is known of the requests that clients wait for, for the metrics and the record of who asked for what.
+// Information about the client requests in flight, for metrics and the audit log.
 import API
 import HTTP
 import HTTPServer
 import Primitives
 import Store
 
-/// A request that was understood and has no answer yet.
+/// A parsed request that has no response yet.
 final class RequestUnderWay {
     var asked: AuditedRequest
     let visitor: Visitor
     let began: Instant
-    /// Who sent it, or says so, if that is known.
+    /// The claimed or authenticated sender, if known.
     var who: Principal?
-    /// What a write is called.
+    /// The request ID of a write.
     var id: RequestID?
-    /// Whether its answer has begun, or its client is gone.
+    /// Whether its response has started or its client has disconnected.
     fileprivate(set) var hasEnded = false
     fileprivate var generation: UInt32 = 0
-    /// The request without its body, while authentication is off: its credentials count once it is enabled.
+    /// The request without its body, kept while authentication is off, so that its credentials can be checked
+    /// once it is enabled.
     private(set) var head: Request?
-    /// The further permissions that the response needs then, because it was begun without a filter.
+    /// The additional permissions that the response then requires, because it started without a filter.
     var unfilteredNeeds: [Need] = []
 
     init(asked: AuditedRequest, visitor: Visitor, began: Instant) {
@@ -32,11 +33,12 @@ final class RequestUnderWay {
     }
 }
 
-/// The request under way on each connection, by slot: this is looked at twice for every request.
+/// The request in flight on each connection. An array by slot, because it is accessed twice for every
+/// request.
 final class RequestsUnderWay {
     private var bySlot: [RequestUnderWay?] = []
 
-    /// The request under way on a connection.
+    /// The request in flight on a connection.
     subscript(handle: RequestHandle) -> RequestUnderWay? {
         last(on: handle).flatMap { $0.hasEnded ? nil : $0 }
     }
@@ -64,13 +66,13 @@ final class RequestsUnderWay {
         }
     }
 
-    /// Notes who sent a request.
+    /// Records a request's sender.
     func note(_ who: Principal, on handle: RequestHandle) { last(on: handle)?.who = who }
 
-    /// Notes what a write is called.
+    /// Records a write's request ID.
     func note(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }
 
-    /// Its answer has begun, or its client is gone.
+    /// Ends and returns a connection's request, when its response starts or its client disconnects.
     func end(_ handle: RequestHandle) -> RequestUnderWay? {
         let request = self[handle]
         request?.hasEnded = true

@@ -1,4 +1,5 @@
-// Streams that tell how a lock or an election stands. States may be skipped, and the latest always comes.
+// Streams of the state of a lock or an election. Intermediate states may be skipped, but the latest is always
+// sent.
 import API
 import NodeCore
 import Primitives
@@ -6,15 +7,16 @@ import Replication
 import Store
 import WatchProtocol
 
-/// How locks and elections stand, written once in a turn for all streams that show them alike.
+/// Caches the encoded states of locks and elections, so that each is encoded once per turn for all streams
+/// with the same view.
 ///
-/// An object of the node loop's, and of nobody else.
+/// Only the node loop uses it.
 final class SeatLines {
     private var lines: [SeatView: [UInt8]] = [:]
-    /// States that were written, and those that were given to streams.
+    /// The number of states encoded, and the number sent to streams.
     private(set) var written: UInt64 = 0, told: UInt64 = 0
 
-    /// What was written may not be true any more.
+    /// Clears the cache, whose states may be out of date.
     func beginTurn() { lines.removeAll(keepingCapacity: true) }
 
     func line(of view: SeatView, _ write: () -> [UInt8]) -> [UInt8] {
@@ -28,7 +30,7 @@ final class SeatLines {
     func noteTold() { told += 1 }
 }
 
-/// A stream that tells how a lock or an election stands.
+/// Streams the state of a lock or an election.
 final class SeatSource: StreamSource {
     let topic: StreamTopic
     private let view: SeatView

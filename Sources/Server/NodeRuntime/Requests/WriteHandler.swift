@@ -110,7 +110,7 @@ final class WriteHandler: LoopComponent {
         responder.send(handle, response)
     }
 
-    /// Whether a deferred response could be sent at once.
+    /// Whether a deferred response can be sent now.
     private var hasReadyResponse: Bool { !deferredResponses.isEmpty && buffers.hasSpareMemory }
 
     private func sendDeferredResponses() {

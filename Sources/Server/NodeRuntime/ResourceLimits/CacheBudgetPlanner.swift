@@ -1,12 +1,12 @@
 import Primitives
 import Store
 
-/// Decides which budget the leader proposes for the replicated caches: that of the smallest memory limit
-/// among the members, since each of them holds the whole state.
+/// Decides which budget the leader proposes for the replicated caches. It is based on the smallest memory
+/// limit among the members, since each holds the whole state.
 struct CacheBudgetPlanner {
     /// The header in which a node sends its memory limit to its peers, in bytes.
     static let header = "Parley-Memory-Limit"
-    /// The time between two proposals, in which the first is usually applied.
+    /// The minimum time between proposals, within which the previous one is usually applied.
     static let interval = Instant.Span.milliseconds(200)
 
     private let ownLimit: Int

@@ -1,7 +1,7 @@
 import WAL
 
-/// A file that holds a few MB of the disk, for a time when others have filled it: given up, it leaves room
-/// for the checkpoint after which the log can get shorter.
+/// A file that reserves a few MB of disk space. If other programs fill the disk, deleting it frees space for
+/// the checkpoint that allows the log to be compacted.
 struct DiskReserve {
     static let bytes = 4 << 20
 
@@ -12,7 +12,7 @@ struct DiskReserve {
 
     private var path: String { folder + "/reserve" }
 
-    /// Takes the room, if it is not there yet. Without enough of it there is no reserve.
+    /// Creates the reserve if it does not exist. Does nothing if there is not enough free space.
     mutating func take() {
         guard !isThere else { return }
         do throws(DiskError) {
@@ -25,7 +25,7 @@ struct DiskReserve {
         }
     }
 
-    /// Gives the room up; false if there was none.
+    /// Deletes the reserve. Returns false if there was none.
     mutating func release() -> Bool {
         isThere = false
         do throws(DiskError) {

@@ -12,13 +12,13 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let metrics: NodeMetrics
-    /// Whether the log could not get its next segment.
+    /// Whether the log failed to allocate its next segment.
     var isLogShort = false
     /// Set while the disk has too little free space.
     private(set) var shortage: Shortage?
-    /// What is free on the disk and what is needed, where this node only goes on with what it holds back.
+    /// The free and required disk space, set while the node keeps running only on its preallocated space.
     private(set) var reserveUse: (free: Int, needed: Int)?
-    /// When another checkpoint is asked for next to make the log shorter, and how long to wait then.
+    /// When to request the next checkpoint to free disk space, and the backoff after that.
     private var nextReclaim = Instant.zero
     private var reclaimInterval = DiskSpaceMonitor.minReclaimInterval
     private static let minReclaimInterval = Instant.Span.milliseconds(300)
@@ -34,23 +34,23 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     /// Deletes the reserve file if the disk is full. Returns whether that freed space.
     func releaseReserve() -> Bool { shortage != nil && reserve.release() }
 
-    /// About the size of the next checkpoint.
+    /// The approximate size of the next checkpoint.
     private var checkpointBytes: Int { core.node.replica.keyspace.checkpointBytes }
 
-    /// There must always be room for the log's next segment, and for a checkpoint, without which the log
-    /// would never get shorter again.
+    /// There must always be space for the log's next segment and for a checkpoint, without which the log
+    /// could never be compacted.
     func check() {
         let segment = WAL.Limits().segmentBytes
         guard var disk = FileSystemRoom(of: configuration.dataDirectory) else { return }
         let needed = checkpointBytes + segment
         let free = disk.free
         if disk.free < needed + segment {
-            // What is held already counts; it is asked for only when that matters.
+            // Preallocated space counts as free. It is looked up only when it matters.
             disk.free += (reserve.isThere ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
         } else {
             reserve.take()
         }
-        // Once writes are refused some more has to be free, so that they don't come and go.
+        // Hysteresis: once writes are rejected, extra space must be free before they resume.
         let margin = shortage == nil ? 0 : segment / 8
         let isShort = isLogShort || disk.free < needed + margin
         let wasShort = shortage != nil
@@ -62,8 +62,11 @@ final class DiskSpaceMonitor: EnvironmentAccess {
             report(
                 .warning(
                     isShort
-                        ? "the disk is full: this node leads, and refuses writes, only if no other can lead"
-                        : "the disk has room again"))
+                        ? """
+                        the disk is full: this node becomes leader only if no other node can, and then \
+                        rejects writes
+                        """
+                        : "the disk has free space again"))
             reclaimInterval = Self.minReclaimInterval
         }
         if isShort, now >= nextReclaim { reclaimSpace(segment: segment) }
@@ -74,8 +77,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         return names?.contains { $0.hasSuffix(".spare") } ?? false
     }
 
-    /// Asks for another checkpoint if the log or the older checkpoints would get shorter by it: two of them,
-    /// one after the other, take away all that was deleted.
+    /// Requests another checkpoint if that would shrink the log or replace larger checkpoints. Two
+    /// consecutive checkpoints free all deleted data.
     private func reclaimSpace(segment: Int) {
         nextReclaim = now + reclaimInterval
         let kept = ((try? configuration.checkpointStore.list()) ?? []).reduce(0) { $0 + $1.bytes }

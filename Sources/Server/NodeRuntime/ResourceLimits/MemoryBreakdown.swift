@@ -1,12 +1,12 @@
 import Store
 import Telemetry
 
-/// What a node's memory is used for, and the budgets of the categories that have one.
+/// A node's memory usage by category, and the budgets of the categories that have one.
 struct MemoryBreakdown {
     let usage: MemoryUsage
     let budgets: [(category: MemoryCategory, bytes: Int)]
 
-    /// What `counted` does not explain of the `used` bytes becomes the category `other`.
+    /// The part of `used` that `counted` does not explain becomes the category `other`.
     init(counted: MemoryUsage, used: Int, caches: CacheBudget, entryCache: Int, inboxes: Int, responses: Int)
     {
         var usage = counted

@@ -24,7 +24,7 @@ final class ResourceLimitEnforcer: LoopComponent {
     private let publish: (Shortage?, Shortage?) -> Void
     /// Measures the process's memory in bytes.
     private let measureMemory: () -> Int
-    /// What room there is in memory and on disk.
+    /// Monitors free memory and disk space.
     private var usage: RoomWatch
 
     init(
@@ -89,7 +89,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.nextLook = now + RoomWatch.pause
         usage.forget(at: now)
         checkMemory()
-        // Otherwise they would keep large responses from everyone until the write timeout.
+        // Otherwise stalled readers would block all large responses until the write timeout.
         if !buffers.hasSpareMemory { transport.dropReaders(stalledFor: .seconds(2)) }
         diskSpace.check()
         usage.ownDisk = diskSpace.shortage
@@ -110,8 +110,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         publish(usage.obstacle, usage.ownMemory ?? usage.ownDisk)
     }
 
-    /// Whether everything that was admitted since the last look is in the store, and so in the memory in use.
-    /// A small allowance is then renewed early: else a fast client would be refused while there is memory.
+    /// Whether every write admitted since the last check has been applied, and so shows in the memory usage.
+    /// A small allowance is then renewed early, so that a fast client is not rejected while memory is free.
     private var hasSettledWrites: Bool {
         // `inout`, because reading the property would copy the node.
         func read(_ node: inout Node) -> Bool {
@@ -120,21 +120,24 @@ final class ResourceLimitEnforcer: LoopComponent {
         return core.pending.isEmpty && read(&core.node)
     }
 
-    /// Why a write was refused for want of room. Where no shortage is known yet, more came since the leader's
-    /// last look than there was memory for; all hold the same, so its memory is much like this node's. If
-    /// that has plenty, it is the leader's disk.
+    /// The error for a write that was rejected for lack of space. If no resource pressure is known yet, the
+    /// writes since the leader's last check exceeded its allowance. All nodes hold the same state, so the
+    /// leader's memory usage is close to this node's; if that is low, the cause is the leader's disk.
     var rejectionReason: (code: ProblemCode, detail: String?) {
         let hasMemory = usage.budget.room(using: usage.used) > 64 << 20
         guard let shortage = usage.obstacle ?? usage.ownDisk ?? (hasMemory ? nil : memoryShortage) else {
             if sharedAllowance <= 64 << 20 {
-                return (.memoryFull, "writes come faster than the node with the least memory can take them")
+                return (
+                    .memoryFull,
+                    "writes are arriving faster than the node with the least memory can accept them"
+                )
             }
-            return (.storageFull, "the leader has too little free on its disk")
+            return (.storageFull, "the leader has too little free disk space")
         }
         return (shortage.problem, shortage.words)
     }
 
-    /// About the bytes that the store holds.
+    /// The approximate size of the store in bytes.
     private var stateBytes: Int { core.node.replica.keyspace.stateBytes }
 
     private var sharedAllowance: Int {
@@ -142,11 +145,11 @@ final class ResourceLimitEnforcer: LoopComponent {
             state: stateBytes, smallestLimit: core.node.replica.keyspace.coordination.budget.memoryLimit)
     }
 
-    /// A checkpoint was written, or will not be.
+    /// Called when a checkpoint has been written or has failed.
     func checkpointEnded(hasFailed: Bool) {
         usage.frozenState = nil
         if hasFailed, diskSpace.releaseReserve() { usage.wantsCheckpoint = true }
-        // One more look at what was freed with it.
+        // Force another trim, to release the memory that the checkpoint held.
         usage.highState = max(usage.highState, stateBytes + 16 << 20)
         guard usage.wantsCheckpoint else { return }
         usage.wantsCheckpoint = false
@@ -167,7 +170,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.highState = max(usage.highState, state)
         usage.peakState = max(usage.peakState, state)
         usage.lowOverhead = min(usage.lowOverhead, usage.used - state)
-        // A state that was replaced by one of the same size shows only as more memory besides the state.
+        // A state that was replaced by one of the same size shows only as increased overhead.
         let isFreed =
             usage.highState - state > max(8 << 20, usage.highState / 8)
             || usage.used - state - usage.lowOverhead > usage.budget.limit / 8
@@ -182,17 +185,19 @@ final class ResourceLimitEnforcer: LoopComponent {
     }
 
     /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state
-    /// was deleted, or if it is overwritten by writes that can't be refused, as on a follower catching up.
+    /// was deleted, or if it is overwritten by writes that can't be rejected, as on a follower that is
+    /// catching up.
     private func isCheckpointTooCostly(state: Int) -> Bool {
         guard let frozen = usage.frozenState, frozen > 16 << 20 else { return false }
         let hasGrown = usage.used - usage.usedAtFreeze > (usage.budget.limit - usage.budget.full) / 4
         return state < frozen / 2 || usage.used >= usage.budget.critical && hasGrown
     }
 
-    /// Before writes are refused, the older half of the history goes; then half of what is left.
+    /// Compacts the older half of the history to avoid rejecting writes. Each further call halves what is
+    /// left.
     private func compactHistory() {
         let keyspace = core.node.replica.keyspace
-        // The member that is short may have far less memory than this one.
+        // The member that is low on memory may have a far smaller limit than this one.
         let limit = usage.obstacle.flatMap { $0.kind == .memory ? $0.bound : nil } ?? usage.budget.limit
         guard now >= usage.compactsAt, keyspace.historyBytes > min(limit, usage.budget.limit) / 64,
             let revision = keyspace.middleOfHistory
@@ -213,7 +218,7 @@ final class ResourceLimitEnforcer: LoopComponent {
             id: core.nextRequestID(), deadline: now + .seconds(1), on: nil)
     }
 
-    /// What the memory in use at the last look is used for.
+    /// The memory usage at the last check, by category.
     var memoryBreakdown: MemoryBreakdown {
         var counted = core.node.replica.memoryUsage
         (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.byteCount)
@@ -228,8 +233,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         if isFull != usage.hasToldFull {
             usage.hasToldFull = isFull
             usage.warnsAt = now + .seconds(60)
-            let message = shortage.map { "writes that need room are refused: \($0.words)" }
-            report(.warning(message ?? "there is memory again: writes are taken"))
+            let message = shortage.map { "writes that add data are rejected: \($0.words)" }
+            report(.warning(message ?? "memory is available again: writes are accepted"))
         } else if usage.used >= usage.budget.warning, now >= usage.warnsAt {
             usage.warnsAt = now + .seconds(60)
             let used = usage.used

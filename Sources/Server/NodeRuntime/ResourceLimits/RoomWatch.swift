@@ -1,47 +1,47 @@
 import Platform
 import Primitives
 
-/// What a node knows of its memory and its disk, and of those of the others.
+/// Tracks the memory and disk space of this node and its peers.
 struct RoomWatch {
-    /// The time between two looks.
+    /// The time between checks.
     static let pause = Instant.Span.milliseconds(100)
-    /// How long it counts what another node said.
+    /// How long a peer's report stays valid.
     static let memory = Instant.Span.seconds(2)
 
     let budget: MemoryBudget
-    /// The memory in use at the last look.
+    /// The memory in use at the last check.
     var used = 0
     var nextLook = Instant.zero
-    /// From when on the next look may come early; never while the allowance for writes is large.
+    /// The earliest time for an early check; `.never` while the write allowance is large.
     var earlyLook = Instant.never
-    /// What this node is short of itself.
+    /// This node's own memory and disk pressure.
     var ownMemory: Shortage?
     var ownDisk: Shortage?
-    /// Why the cluster takes nothing that needs room, as far as this node knows.
+    /// Why the cluster rejects writes that add data, as far as this node knows.
     var obstacle: Shortage?
-    /// What others said that they are short of, and until when it counts.
+    /// The resource pressure that peers have reported, and when each report expires.
     private var heard: [NodeID: (shortage: Shortage, until: Instant)] = [:]
 
-    /// The most that the state has taken since memory was given back last.
+    /// The largest size of the state since memory was last trimmed.
     var highState = 0
     var nextTrim = Instant.zero
-    /// The least memory that was in use besides the state since memory was given back last.
+    /// The lowest memory usage outside the state since memory was last trimmed.
     var lowOverhead = 0
-    /// The memory in use when the checkpoint that is being written began.
+    /// The memory in use when the current checkpoint started.
     var usedAtFreeze = 0
-    /// The most that the state has ever taken.
+    /// The largest size that the state has ever had.
     var peakState = 0
     /// Derives the budget of the replicated caches.
     var planner: CacheBudgetPlanner
-    /// The size of the state of which a checkpoint is being written; nil if none is.
+    /// The size of the state being checkpointed; nil if no checkpoint is in progress.
     var frozenState: Int?
-    /// Another checkpoint is to follow the one that is given up.
+    /// Whether another checkpoint should follow the one that is being aborted.
     var wantsCheckpoint = false
-    /// When people are warned next.
+    /// The earliest time of the next low-memory warning.
     var warnsAt = Instant.zero
-    /// Whether people were told that writes are refused.
+    /// Whether the rejection of writes has been logged.
     var hasToldFull = false
-    /// When history gives way next.
+    /// The earliest time of the next history compaction.
     var compactsAt = Instant.zero
 
     init(budget: MemoryBudget) {
@@ -50,7 +50,7 @@ struct RoomWatch {
 
     }
 
-    /// Takes in what a request of another node says behind its path: what that is short of, or nothing.
+    /// Records the resource pressure, if any, in the query string of a peer's request.
     mutating func hear(_ query: [UInt8], from node: NodeID, at now: Instant) {
         guard !query.isEmpty || !heard.isEmpty else { return }
         heard[node] = Shortage(query: query).map { ($0, now + Self.memory) }
@@ -60,33 +60,35 @@ struct RoomWatch {
         if !heard.isEmpty { heard = heard.filter { $0.value.until > now } }
     }
 
-    /// The bytes of writes that this node has memory for until the next look.
+    /// Returns the bytes of writes that this node has memory for until the next check.
     ///
     /// Deleting scattered keys leaves holes that the kernel does not get back but that new writes fill. So a
-    /// state that has shrunk may grow again, for as long as the memory in use rises only a little.
+    /// state that has shrunk may grow again, as long as the memory in use rises only a little.
     func ownRoom(state: Int) -> Int {
         let holes = frozenState == nil ? max(0, peakState - state) : 0
         return budget.room(using: used - min(holes, (budget.critical - budget.full) / 2))
     }
 
-    /// The bytes of writes that the member with the smallest limit can take until the next look. That member
-    /// reports a shortage itself, but a burst could exceed its limit before the report arrives.
+    /// Returns the bytes of writes that the member with the smallest limit can accept until the next check.
+    /// That member reports memory pressure itself, but a burst could exceed its limit before the report
+    /// arrives.
     func sharedRoom(state: Int, smallestLimit: Int) -> Int {
         guard (1..<budget.limit).contains(smallestLimit) else { return .max }
         return max(MemoryBudget(limit: smallestLimit).critical - state, smallestLimit / 16) / 2
     }
 
-    /// The bytes of writes that finish work for which this node, and each that is short, still has memory.
+    /// The bytes of writes that finish work for which this node, and every peer under memory pressure, still
+    /// has memory.
     var memoryReserve: Int {
         heard.values.map(\.shortage).filter { $0.kind == .memory && $0.bound > 0 && $0.present >= 0 }
             .map { MemoryBudget(limit: $0.bound).reserve(using: $0.present) }
             .reduce(budget.reserve(using: used), min)
     }
 
-    /// Finds out why no node of the cluster should take what needs room, if there is a reason.
+    /// Returns the reason, if any, why the whole cluster should reject writes that add data.
     ///
-    /// The memory of each node counts, since all hold the same, and one that is killed comes back to a store
-    /// that is too large for it. Of disks a majority is enough. What the leader says is decided.
+    /// Every node's memory counts, because all hold the same state, and a node that is killed would restart
+    /// with a store too large for it. For disks a majority is enough. Followers adopt the leader's decision.
     func findObstacle(leader: NodeID?, own: NodeID, members: Int) -> Shortage? {
         if let ownMemory { return ownMemory }
         if let leader, leader != own { return heard[leader]?.shortage }

@@ -2,25 +2,25 @@ import API
 import HTTP
 import Primitives
 
-/// What a node has too little of to take writes that need room.
+/// A lack of memory or disk space that makes a node reject writes that add data.
 struct Shortage: Equatable, Sendable {
     enum Kind: String { case memory, disk }
 
     var kind: Kind
-    /// The node that is short.
+    /// The name of the affected node.
     var node: String
-    /// The memory in use, or what is free on the disk, in bytes.
+    /// The memory in use, or the free disk space, in bytes.
     var present: Int
-    /// The memory that the node may have, or what it needs on the disk, in bytes.
+    /// The memory limit, or the required disk space, in bytes.
     var bound: Int
 
-    /// In words for clients and operators.
+    /// A description for clients and operators.
     var words: String {
         switch kind {
         case .memory:
-            "\(node) uses \(mebibytes(present)) of the \(mebibytes(bound)) of memory that it may have "
+            "\(node) uses \(mebibytes(present)) of its memory limit of \(mebibytes(bound)) "
                 + "(--memory-limit). Delete keys, drop history (POST /compact?keep=1), or give the nodes "
-                + "more; `parley doctor` shows what uses the memory"
+                + "more memory; `parley doctor` shows what uses the memory"
         case .disk:
             "\(node) has \(mebibytes(present)) free on its disk, and needs \(mebibytes(bound)) for its log "
                 + "and the next checkpoint. Delete keys, drop history (POST /compact?keep=1), or make the "
@@ -32,10 +32,10 @@ struct Shortage: Equatable, Sendable {
 }
 
 extension Shortage {
-    /// As nodes tell it to each other, behind the path of a request; the release before passes over it.
+    /// The encoding for the query string of peer requests. The previous release ignores it.
     var query: String { "short=\(kind.rawValue),\(node),\(present),\(bound)" }
 
-    /// Reads what ``query`` wrote, beside other things; nil if it is not there.
+    /// Parses ``query`` from a query string that may have other parameters; nil if it is absent.
     init?(query: [UInt8]) {
         let all = query.split(separator: UInt8(ascii: "&")).map { String(decoding: $0, as: UTF8.self) }
         guard let text = all.first(where: { $0.hasPrefix("short=") }) else { return nil }
@@ -47,5 +47,5 @@ extension Shortage {
     }
 }
 
-/// As in `384 MiB`.
+/// Formats a size, as in `384 MiB`.
 func mebibytes(_ bytes: Int) -> String { "\((bytes + 1 << 19) >> 20) MiB" }

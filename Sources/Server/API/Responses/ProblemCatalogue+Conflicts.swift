@@ -1,0 +1,351 @@
+// The error catalogue's entries for statuses 409 to 431: conflicts with the state, and exceeded limits.
+
+extension ProblemCode {
+    static let conflictsAndLimits: [Entry] = [
+        entry(
+            .memberFenced, "member_fenced", 409, "Member fenced",
+            cause: "Another process has joined the group under this member's name, and has new tokens.",
+            remedy: "Stop all work and do not join again. Give each process a unique name.",
+            example: "curl '$P/groups/g/assignment?worker=w1&lease=l-old'"),
+        entry(
+            .participantNotFound, "participant_not_found", 404, "Participant not found",
+            cause: "No node or registered participant has that name. The participant's lease may have "
+                + "ended.",
+            remedy: "Register it: curl -X PUT '$P/participants/a?ttl=30s'",
+            example: "curl $P/inbox/nobody"),
+        entry(
+            .barrierNotFound, "barrier_not_found", 404, "Barrier not found",
+            cause: "No barrier has that name: it never existed, was deleted or has expired.",
+            remedy: "Create it with PUT, or pass parties= when arriving.",
+            example: "curl -X POST '$P/barriers/absent/arrive?member=w1'"),
+        entry(
+            .lockNotFound, "lock_not_found", 404, "Lock not found",
+            cause: "The lock has no holder and no waiters, so there is nothing to break.",
+            remedy: "List the held locks with /locks. Locks need not be created; just acquire one.",
+            example: "curl -X DELETE $P/locks/free"),
+        entry(
+            .semaphoreNotFound, "semaphore_not_found", 404, "Semaphore not found",
+            cause: "No semaphore has that name: it was never created, or was deleted.",
+            remedy: "Create it with PUT /semaphores/{name}?permits=5.",
+            example: "curl -X POST $P/semaphores/none/acquire"),
+        entry(
+            .noLeaderElected, "no_leader_elected", 404, "No leader elected",
+            cause: "The election currently has no leader.",
+            remedy: "Campaign, or try again later.", example: "curl $P/elections/none"),
+        entry(
+            .memberNotFound, "member_not_found", 404, "Member not found",
+            cause: "No member of the cluster has that name.", remedy: "List the members with /members.",
+            example: "curl $P/members/nobody"),
+        entry(
+            .faultNotFound, "fault_not_found", 404, "Fault not found",
+            cause: "This node has no fault with that id: it has expired, was removed or never existed.",
+            remedy: "List the faults with /faults. DELETE /faults removes all of them on every node.",
+            example: "curl -X DELETE $P/faults/n1-1"),
+        entry(
+            .snapshotNotFound, "snapshot_not_found", 404, "Snapshot not found",
+            cause: "This node has no snapshot with that name. Each node keeps only its own two newest.",
+            remedy: "List them with GET /snapshots. GET /snapshots/latest creates one if necessary.",
+            example: "curl $P/snapshots/1-1"),
+        entry(
+            .eventNotFound, "event_not_found", 404, "Event not found",
+            cause:
+                "This node has no event with that id: it has not arrived yet, has expired, or never existed.",
+            remedy: "List the events with /events, or query the node that published it.",
+            example: "curl $P/events/1-18f2a-7"),
+        entry(
+            .messageNotFound, "message_not_found", 404, "Message not found",
+            cause: "This node did not send a message with that id, or no longer has its record. In a "
+                + "step: the message is not in the inbox.",
+            remedy: "Query the node that accepted the message, which Parley-Node in its response names. "
+                + "GET /inbox/{participant} lists an inbox.",
+            example: "curl $P/messages/01JDABCDEFGHJKMNPQRSTVWXYZ"),
+        entry(
+            .userNotFound, "user_not_found", 404, "User not found", cause: "No user has that name.",
+            remedy: "List the users with /auth/users.", example: "curl $P/auth/users/nobody"),
+        entry(
+            .roleNotFound, "role_not_found", 404, "Role not found", cause: "No role has that name.",
+            remedy: "List the roles with /auth/roles, or create it with PUT /auth/roles/{role}.",
+            example: "curl $P/auth/roles/none"),
+        entry(
+            .tokenNotFound, "token_not_found", 404, "Token not found",
+            cause: "No token has that id, or it has expired, was revoked or belongs to another user.",
+            remedy: "List the tokens with /auth/tokens.", example: "curl $P/auth/tokens/none"),
+        entry(
+            .noSuchRoute, "no_such_route", 404, "No such route",
+            cause:
+                "No route matches the path. Paths are not normalised: dots and repeated slashes are "
+                + "kept.",
+            remedy: "See / for examples and /openapi.json for all paths.", example: "curl $P/keys"),
+        entry(
+            .methodNotAllowed, "method_not_allowed", 405, "Method not allowed",
+            cause: "The path exists, but not for that method.", remedy: "The Allow header lists the methods.",
+            example: "curl -X POST $P/health"),
+        entry(
+            .requestTimeout, "request_timeout", 408, "Request timeout", retry: .safe,
+            cause: "The complete request did not arrive in time, so it was not processed.",
+            remedy: "Send it again on a new connection.",
+            example: "(a client that stalls in the middle of a request)"),
+    ]
+
+    static let ofTheState: [Entry] = [
+        entry(
+            .alreadyExists, "already_exists", 409, "Already exists",
+            cause: "The resource already exists, for example a key in an import with mode=create.",
+            remedy: "Use mode=upsert to overwrite.",
+            example: "curl '$P/kv?mode=create' -d '{\"key\":\"a\",\"value\":\"1\"}'"),
+        entry(
+            .lockHeld, "lock_held", 409, "Lock held",
+            cause:
+                "Another client holds the lock or is ahead in the queue; see holder and queue_position.",
+            remedy: "Wait for it with wait=30s, or try again after Retry-After.",
+            example: "curl -X POST '$P/locks/deploy/acquire?owner=b'"),
+        entry(
+            .electionLost, "election_lost", 409, "Election lost",
+            cause: "The candidate was not elected within wait; elected names the current leader.",
+            remedy: "Campaign again with a longer wait, or follow the leader.",
+            example: "curl -X POST '$P/elections/scheduler/campaign?candidate=b'"),
+        entry(
+            .noPermits, "no_permits", 409, "No permits",
+            cause:
+                "Fewer permits are available than were requested, or other clients are ahead in the queue.",
+            remedy: "Wait with wait=30s, or try again after Retry-After.",
+            example: "curl -X POST $P/semaphores/gpu/acquire"),
+        entry(
+            .notHolder, "not_holder", 409, "Not the holder",
+            cause:
+                "The token is not the holder's: the lease expired, the resource was released or "
+                + "forcibly freed, or the token belongs to another resource.",
+            remedy: "Stop the work that depends on it, and acquire it again.",
+            example: "curl -X POST '$P/locks/deploy/renew?token=1'"),
+        entry(
+            .transferRefused, "transfer_refused", 409, "Transfer refused",
+            cause:
+                """
+                The member cannot become the leader now: it is behind, it is not a voter, or another \
+                transfer is in progress.
+                """,
+            remedy: "Check lag_entries in /members and try again, or choose another member.",
+            example: "curl -X POST '$P/leader/transfer?to=n3'"),
+        entry(
+            .receiptExpired, "receipt_expired", 409, "Receipt expired",
+            cause: "The message was already acknowledged, requeued or deleted, or its visibility timeout "
+                + "expired, so another consumer may have it.",
+            remedy: "Stop processing the message; if it still exists, it is redelivered with a new "
+                + "receipt. Use a longer visibility, or extend it in time.",
+            example: "curl -X POST '$P/queues/mail/ack?receipt=1-2'"),
+        entry(
+            .queueNotEmpty, "queue_not_empty", 409, "Queue not empty",
+            cause: "The order of a queue can't be changed while it has messages.",
+            remedy: "Receive them all, or delete them: curl -X DELETE $P/queues/mail/messages",
+            example: "curl $P/queues/mail -d 1; "
+                + "curl -X PUT $P/queues/mail --json '{\"order\":\"priority\"}'"),
+        entry(
+            .unsafeMembership, "unsafe_membership", 409, "Unsafe membership",
+            cause:
+                "Too few of the remaining voters are reachable to form a quorum, so writes would stop.",
+            remedy: "Start the unreachable members, or add new ones first. If a majority is permanently "
+                + "lost, see parley recover.",
+            example: "curl -X DELETE $P/members/n2"),
+        entry(
+            .groupNotEmpty, "group_not_empty", 409, "Group not empty",
+            cause: "The partition count determines which partition a key belongs to, so it cannot change "
+                + "while the group has members.",
+            remedy: "Have all members leave first, or create another group.",
+            example: "curl -X POST '$P/groups/g/join?worker=w1'; curl -X PUT '$P/groups/g?partitions=7'"),
+        entry(
+            .taskFinished, "task_finished", 409, "Task finished",
+            cause: "The task has already completed, failed or been cancelled, so it cannot be cancelled.",
+            remedy: "Get its result from /tasks/{id}.",
+            example: "curl -X DELETE $P/tasks/t-12"),
+        entry(
+            .jobFinished, "job_finished", 409, "Job finished",
+            cause: "The job has reached its quorum of parts, failed or been cancelled, so its remaining "
+                + "parts are no longer needed.",
+            remedy: "Stop working on it, and get its result from /jobs/{id}.",
+            example: "curl -X POST '$P/jobs/j-12/parts/claim?worker=w1'"),
+        entry(
+            .partDone, "part_done", 409, "Part done",
+            cause: "Another worker completed the same part first, and its result is kept.",
+            remedy: "Claim another part.",
+            example: "curl -X POST '$P/jobs/j-12/parts/0?token=13' -d 1"),
+        entry(
+            .barrierBroken, "barrier_broken", 409, "Barrier broken",
+            cause: "Not all parties of this generation will arrive: a party's lease ended, or the barrier "
+                + "was reset or deleted.",
+            remedy: "Agree on how to recover, then have one party reset it: POST /barriers/{name}/reset",
+            example: "curl -X POST '$P/barriers/b/arrive?member=w1&parties=2&wait=60s' & "
+                + "curl -X POST $P/barriers/b/reset"),
+        entry(
+            .otherGeneration, "other_generation", 409, "Other generation",
+            cause: "The barrier or group member is at a different generation than the one in the request.",
+            remedy: "The response has the current generation. At a barrier, omit generation= to use it. A "
+                + "group member should read its assignment before it acknowledges.",
+            example: "curl -X POST '$P/barriers/b/arrive?member=w1&parties=2&generation=9'"),
+        entry(
+            .notArrived, "not_arrived", 409, "Not arrived",
+            cause: "A member can only leave a barrier at which it has arrived.",
+            remedy: "Arrive first, with the same member name.",
+            example: "curl -X POST '$P/barriers/b/leave?member=stranger'"),
+        entry(
+            .requestCancelled, "request_cancelled", 409, "Request cancelled",
+            cause: "The request was cancelled before it was applied.",
+            remedy: "To apply it anyway, send it with a new idempotency key.",
+            example: "curl -X POST $P/requests/key:k1/cancel; "
+                + "curl -X PUT -H 'Idempotency-Key: k1' $P/kv/a -d 1"),
+        entry(
+            .roleInUse, "role_in_use", 409, "Role in use",
+            cause: "The role is assigned to the user named in user, or it is the built-in role admin, "
+                + "which cannot be changed.",
+            remedy: "Remove the role from its users first.", example: "curl -X DELETE $P/auth/roles/admin"),
+        entry(
+            .lastAdministrator, "last_administrator", 409, "Last administrator",
+            cause: "The change would leave no user with the role admin and a password or non-expiring "
+                + "token, so users could no longer be managed.",
+            remedy: "Give the role and a password to another user first.",
+            example: "curl -X DELETE $P/auth/users/root"),
+        entry(
+            .noAdministrator, "no_administrator", 409, "No administrator",
+            cause: "There are no users yet, and the first one has to be an administrator.",
+            remedy: "Create one, and save the token that is returned: curl -X POST $P/auth/bootstrap",
+            example: "curl -X PUT '$P/auth?enabled=true'"),
+        entry(
+            .upgradeUnfinished, "upgrade_unfinished", 409, "Upgrade unfinished", retry: .safe,
+            cause:
+                "A node runs a release that does not support this request, or has not been seen since "
+                + "startup.",
+            remedy:
+                "level_waits_for in GET /cluster lists those nodes. Upgrade or start them, then try again.",
+            example: "curl -X POST $P/auth/bootstrap"),
+        entry(
+            .compacted, "compacted", 410, "Compacted",
+            cause: "The history before compact_revision was compacted.",
+            remedy: "Read the current state and continue from its revision.",
+            example: "curl '$P/kv/a?rev=1'"),
+        entry(
+            .stateForgotten, "state_forgotten", 410, "State forgotten",
+            cause: "A participant's home node keeps its newest 100 states, and none from before the node "
+                + "restarted or became its home.",
+            remedy: "Read all participants at the time in since, or later.",
+            example: "curl '$P/participants/a/state?at=2026-01-01T00:00:00Z'"),
+        entry(
+            .lengthRequired, "length_required", 411, "Length required",
+            cause: "The request needs a value but has no body, not even an empty one.",
+            remedy: "Send -d '' or Content-Length: 0 to store an empty value.", example: "curl -X PUT $P/kv/a"
+        ),
+        entry(
+            .preconditionFailed, "precondition_failed", 412, "Precondition failed",
+            cause: "The key is not at the revision in If-Match or if_rev, or it unexpectedly exists or "
+                + "does not exist.",
+            remedy: "Read the key again before retrying; current_revision has its revision.",
+            example: "curl -X PUT -H 'If-Match: \"1\"' $P/kv/a -d 2"),
+        entry(
+            .txnFailed, "txn_failed", 412, "Transaction failed",
+            cause:
+                """
+                A guard of the transaction does not hold, and there is no else branch; failed_guards lists \
+                the failures.
+                """,
+            remedy:
+                "Read the guarded keys again before retrying, or add an else branch.",
+            example: "curl $P/txn --json '{\"if\":[{\"key\":\"a\",\"revision\":1}],\"then\":[]}'"),
+        entry(
+            .fenceStale, "fence_stale", 412, "Fence stale",
+            cause:
+                "The fencing token is no longer the holder's. A fenced write changed nothing.",
+            remedy:
+                """
+                Stop, or acquire the resource again. Another holder may have changed the data in the \
+                meantime.
+                """,
+            example: "curl '$P/locks/deploy/check?token=1'"),
+        entry(
+            .contentTooLarge, "content_too_large", 413, "Content too large",
+            cause: "A body or value exceeds its limit. Values may be at most 1.5 MiB.",
+            remedy: "Split it. The limits are in /info.", example: "curl -T big.iso $P/kv/big"),
+        entry(
+            .uriTooLong, "uri_too_long", 414, "URI too long", cause: "The request line is over 8 KiB.",
+            remedy: "Use a shorter key or fewer parameters.", example: "(a key of 9,000 characters)"),
+        entry(
+            .unsupportedMediaType, "unsupported_media_type", 415, "Unsupported media type",
+            cause: "The body is compressed, or has a media type that this path does not accept.",
+            remedy: "Send it uncompressed; for JSON use curl --json.",
+            example: "curl -X PUT -H 'Content-Encoding: gzip' $P/kv/a -d 1"),
+        entry(
+            .expectationFailed, "expectation_failed", 417, "Expectation failed",
+            cause: "The Expect header asks for something other than 100-continue.",
+            remedy: "Remove the header.", example: "curl -H 'Expect: miracles' $P/version"),
+        entry(
+            .notLeader, "not_leader", 421, "Not the leader", retry: .safe,
+            cause: "This node is not the leader, and forward=never forbids forwarding the request.",
+            remedy: "Send it to leader_url.", example: "curl -X PUT '$P/kv/a?forward=never' -d 1"),
+        entry(
+            .misdirectedHost, "misdirected_host", 421, "Misdirected host",
+            cause: "The Host header is not one of this node's allowed hosts.",
+            remedy: "Use the advertised URL, or start the node with --allow-host.",
+            example: "curl -H 'Host: evil.example' $P/version"),
+        entry(
+            .idempotencyKeyReused, "idempotency_key_reused", 422, "Idempotency key reused",
+            cause: "The key was already used for a request with a different method, path, query or body.",
+            remedy: "Use a new key for each request, and reuse a key only for retries.",
+            example: "curl -X PUT -H 'Idempotency-Key: k' $P/kv/a -d 1; "
+                + "curl -X PUT -H 'Idempotency-Key: k' $P/kv/a -d 2"),
+        entry(
+            .invalid, "invalid", 422, "Invalid",
+            cause: "The request is well formed, but has invalid fields; errors lists them.",
+            remedy: "Correct the fields listed in errors.", example: "curl -X POST '$P/kv/text?op=incr'"),
+        entry(
+            .circularDependency, "circular_dependency", 422, "Circular dependency",
+            cause: "The tasks' after dependencies form a cycle. No task was added.",
+            remedy: "Remove one of the dependencies between the tasks listed in circle.",
+            example: "curl $P/tasks --json "
+                + "'{\"tasks\":[{\"kind\":\"k\",\"name\":\"a\",\"after\":[\"a\"]}]}'"),
+        entry(
+            .neverFires, "never_fires", 422, "Never fires",
+            cause: "The schedule matches no real date, such as 30 February.",
+            remedy: "Specify a date that exists.",
+            example: "curl -X PUT $P/schedules/s --json '{\"cron\":\"0 0 30 2 *\",\"task\":{\"kind\":\"k\"}}'"
+        ),
+        entry(
+            .unsuitedResult, "unsuited_result", 422, "Unsuited result",
+            cause: "The result has the wrong type for the job's combine function, such as a string for "
+                + "sum. The part stays claimed.",
+            remedy: "Send a result of the type that the detail names, with the same token.",
+            example: "curl -X POST '$P/jobs/j-12/parts/0?token=13' -d '\"text\"'"),
+        entry(
+            .rateLimited, "rate_limited", 429, "Too many requests", retry: .safe,
+            cause: "The client has reached the rate limit that the response names, or too many requests "
+                + "of this kind are in flight.",
+            remedy: "Wait for the time in Retry-After. GET /auth/limits lists the limits.",
+            example: "(more requests per second than PUT /auth/limits/{user} allows)"),
+        entry(
+            .queueFull, "queue_full", 429, "Queue full", retry: .safe,
+            cause: "The queue or the recipient's inbox has reached its message limit.",
+            remedy: "Send again after some messages have been consumed; max_length is a queue's limit.",
+            example: "curl $P/messages/n2 -d hello"),
+        entry(
+            .tooManyWatchers, "too_many_watchers", 429, "Too many watchers", retry: .safe,
+            cause:
+                "The node has reached its limit of 20,000 watches, or of 10,000 lock and election watches.",
+            remedy: "Watch on another node, or combine several ranges into one stream with POST /watch.",
+            example: "(20,001 watches)"),
+        entry(
+            .slowConsumer, "slow_consumer", 429, "Slow consumer", retry: .safe,
+            cause: "The stream was closed because its unread data exceeded the buffer limit.",
+            remedy: "Resume the stream after the last revision received; nothing is lost.",
+            example: "(a watch that is not read)"),
+        entry(
+            .tooManyWaiters, "too_many_waiters", 429, "Too many waiters", retry: .safe,
+            cause: "The resource has reached its limit of waiting requests.", remedy: "Try again later.",
+            example: "(10,001 candidates)"),
+        entry(
+            .tooManyFaults, "too_many_faults", 429, "Too many faults", retry: .safe,
+            cause: "256 faults are already active.",
+            remedy: "Remove some with DELETE /faults/{id}, or wait until they expire.",
+            example: "(the 257th fault)"),
+        entry(
+            .fieldsTooLarge, "fields_too_large", 431, "Header fields too large",
+            cause: "More than 100 header fields, or more than 32 KiB of them.",
+            remedy: "Send fewer or smaller headers.",
+            example: "(33 KiB of cookies)"),
+    ]
+}
