@@ -9,35 +9,32 @@ import Telemetry
 /// `parley bench`.
 package let benchCommand: any ParsableCommand.Type = Bench.self
 
-/// Measures a cluster, or the links of one.
 struct Bench: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Measure how fast a cluster answers, or what a link carries.",
-        discussion: "Without a subcommand a cluster is measured: parley bench cluster --help.",
+        abstract: "Benchmark a cluster or a datagram link.",
+        discussion: "Without a subcommand, benchmarks a cluster: see parley bench cluster --help.",
         subcommands: [BenchCommand.self, LinksBench.self, MessagesBench.self],
         defaultSubcommand: BenchCommand.self)
 }
 
-/// Measures a cluster.
 struct BenchCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Measure how fast a cluster answers.",
+        abstract: "Measure a cluster's throughput and latency.",
         discussion: """
-            Stores keys under a prefix of its own (they are left there), then measures one \
-            operation after the other over connections that stay open, spread over the \
-            endpoints:
+            Loads keys under its own prefix (they are not deleted afterwards), then measures each \
+            operation in turn over persistent connections, spread across the endpoints:
 
               put     puts of random keys
               get     linearizable reads
-              stale   reads that need not be fresh
-              mixed   linearizable reads with some puts among them
-              range   linearizable reads of many keys in their order
+              stale   stale reads
+              mixed   linearizable reads mixed with puts
+              range   linearizable range reads
 
-            Without --rate each connection sends its next request when it has the answer to \
-            the last: this shows the most that the cluster can do. With --rate requests are \
-            due at fixed times and a latency counts from then, so that a server which stands \
-            still is charged for all that it delayed.
+            Without --rate, each connection sends its next request as soon as it has a response, which \
+            measures maximum throughput. With --rate, requests follow a fixed schedule and latency is \
+            measured from the scheduled time, so a server stall counts against every request that it \
+            delays.
 
               parley bench put get --connections 64 --duration 10s
               parley bench put --rate 5000 --pids $(pgrep -d, parley)
@@ -47,49 +44,49 @@ struct BenchCommand: ParsableCommand {
             PARLEY_TOKEN_FILE, PARLEY_CA, PARLEY_CLIENT_CERT and PARLEY_CLIENT_KEY.
             """)
 
-    @Argument(help: ArgumentHelp("What to measure. (default: all)", valueName: "operation"))
+    @Argument(help: ArgumentHelp("The operations to measure. (default: all)", valueName: "operation"))
     var operations: [BenchOperation] = []
 
     @OptionGroup(title: "Target") var target: Target
     @OptionGroup(title: "Load") var load: Load
 
-    @Flag(help: "Print one JSON object a line for each measurement.") var json = false
+    @Flag(help: "Print one line of JSON for each measurement.") var json = false
 
     struct Target: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "The servers. Environment: PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)",
+                "The server URLs. Environment: PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)",
                 valueName: "url,…"))
         var endpoints: String?
-        @Flag(help: "The servers speak etcd's v3 JSON (/v3/kv/put and /v3/kv/range).") var etcd = false
+        @Flag(help: "Use etcd's v3 JSON API (/v3/kv/put and /v3/kv/range).") var etcd = false
         @Option(
             help: ArgumentHelp(
-                "Processes on this machine whose processor time is the servers'.", valueName: "pid,…"))
+                "The local server processes whose CPU time is measured.", valueName: "pid,…"))
         var pids: String?
     }
 
     struct Load: ParsableArguments {
-        @Option(help: ArgumentHelp("How many connections.", valueName: "number")) var connections = 64
+        @Option(help: ArgumentHelp("The number of connections.", valueName: "number")) var connections = 64
         @Option(
             help: ArgumentHelp(
-                "Requests a second, at fixed times; else as fast as it goes.", valueName: "number"))
+                "Requests per second. (default: as fast as possible)", valueName: "number"))
         var rate: Double?
         @Option(help: ArgumentHelp("How long to measure each operation.", valueName: "time"))
         var duration = TimeSpan(.seconds(5))
-        @Option(help: ArgumentHelp("How long to run before that.", valueName: "time"))
+        @Option(help: ArgumentHelp("The warm-up time before each measurement.", valueName: "time"))
         var warmUp = TimeSpan(.milliseconds(500))
-        @Option(help: ArgumentHelp("How many keys.", valueName: "number")) var keys = 10_000
-        @Option(help: ArgumentHelp("How many bytes a value has.", valueName: "size"))
+        @Option(help: ArgumentHelp("The number of keys.", valueName: "number")) var keys = 10_000
+        @Option(help: ArgumentHelp("The size of each value.", valueName: "size"))
         var valueSize = ByteSize(256)
-        @Option(help: ArgumentHelp("How many keys a range has.", valueName: "number")) var range = 100
-        @Option(help: ArgumentHelp("How many of 100 mixed requests are puts.", valueName: "number"))
+        @Option(help: ArgumentHelp("The number of keys per range read.", valueName: "number")) var range = 100
+        @Option(help: ArgumentHelp("The percentage of puts in the mixed workload.", valueName: "number"))
         var writePercent = 10
-        @Option(help: ArgumentHelp("What the keys begin with.", valueName: "text")) var prefix = "bench/"
-        @Option(help: ArgumentHelp("Give a request up after this.", valueName: "time"))
+        @Option(help: ArgumentHelp("The key prefix.", valueName: "text")) var prefix = "bench/"
+        @Option(help: ArgumentHelp("The timeout of each request.", valueName: "time"))
         var timeout = TimeSpan(.seconds(10))
-        @Option(help: ArgumentHelp("Where the random choices begin.", valueName: "number")) var seed: UInt64 =
+        @Option(help: ArgumentHelp("The random seed.", valueName: "number")) var seed: UInt64 =
             1
-        @Flag(help: "Do not store the keys first: they are there.") var noLoad = false
+        @Flag(help: "Skip loading the keys; they already exist.") var noLoad = false
     }
 
     func validate() throws {
@@ -101,12 +98,12 @@ struct BenchCommand: ParsableCommand {
         try check((0...1_572_864).contains(load.valueSize.bytes), "--value-size must be from 0 to 1572864")
         try check((1...10_000).contains(load.range), "--range must be from 1 to 10000")
         try check((0...100).contains(load.writePercent), "--write-percent must be from 0 to 100")
-        try check(load.timeout.span > .zero, "--timeout must be more than nothing")
+        try check(load.timeout.span > .zero, "--timeout must be greater than zero")
         _ = try Self.processes(target.pids)
     }
 
     func run() throws {
-        let poller = try system("cannot wait for answers") { () throws(SystemError) in try Poller(batch: 1024)
+        let poller = try system("cannot create a poller") { () throws(SystemError) in try Poller(batch: 1024)
         }
         var run = BenchRun(
             targets: try targets(.process), connections: load.connections, workload: workload,
@@ -124,7 +121,8 @@ struct BenchCommand: ParsableCommand {
         let broken = results.first { $0.latency.count == 0 }
         if let broken {
             throw CommandFailure(
-                .unavailable, "no \(broken.operation.rawValue) succeeded: \(broken.firstError ?? "no answer")"
+                .unavailable,
+                "no \(broken.operation.rawValue) succeeded: \(broken.firstError ?? "no response")"
             )
         }
     }
@@ -137,11 +135,12 @@ struct BenchCommand: ParsableCommand {
             }
             if result.unsent > 0 {
                 Terminal.line(
-                    "\(result.operation.rawValue): \(result.unsent) requests were due and could not be sent")
+                    "\(result.operation.rawValue): \(result.unsent) scheduled requests could not be sent")
             }
             if result.clientLoad > 0.9 {
                 Terminal.line(
-                    "\(result.operation.rawValue): the generator itself was busy; the server may do better")
+                    "\(result.operation.rawValue): the load generator was CPU-bound; the server may be faster"
+                )
             }
         }
     }
@@ -152,7 +151,6 @@ struct BenchCommand: ParsableCommand {
             rangeSize: load.range, writePercent: load.writePercent, prefix: load.prefix, seed: load.seed)
     }
 
-    /// The servers to measure.
     func targets(_ environment: Environment) throws(CommandFailure) -> [BenchTarget] {
         var targets: [BenchTarget] = []
         for endpoint in try environment.endpoints(target.endpoints) {
@@ -161,7 +159,7 @@ struct BenchCommand: ParsableCommand {
         return targets
     }
 
-    /// The processes that an option names.
+    /// Parses the process IDs of `--pids`.
     static func processes(_ pids: String?) throws -> [Int32] {
         guard let pids else { return [] }
         return try pids.split(separator: ",").map { text in

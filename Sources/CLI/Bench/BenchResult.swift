@@ -3,23 +3,23 @@ import Platform
 import Primitives
 import Telemetry
 
-/// What a measurement found.
+/// The result of one measurement.
 struct BenchResult {
     var operation: BenchOperation
     var connections: Int
-    /// Requests a second that were to be sent; nil for a closed loop.
+    /// The target rate in requests per second; nil for a closed loop.
     var rate: Double?
-    /// How long was measured.
+    /// The length of the measurement window.
     var elapsed = Instant.Span.zero
-    /// Of the successful requests, in nanoseconds.
+    /// The latencies of successful requests, in nanoseconds.
     var latency = LatencyHistogram()
     var failed = 0
-    /// Requests of a fixed rate that were due and could never be sent.
+    /// The number of scheduled requests that were never sent (fixed rate only).
     var unsent = 0
     var firstError: String?
-    /// Processor time of the servers in that time; nil if it was not asked for.
+    /// The servers' CPU time during the window; nil without `--pids`.
     var serverTime: Instant.Span?
-    /// Processor time of this program in that time.
+    /// The load generator's CPU time during the window.
     var clientTime = Instant.Span.zero
 
     mutating func fail(_ reason: String) {
@@ -27,7 +27,7 @@ struct BenchResult {
         note(reason)
     }
 
-    /// Keeps the first reason.
+    /// Records the error if it is the first one.
     mutating func note(_ reason: String) { firstError = firstError ?? reason }
 
     var requestsPerSecond: Double {
@@ -39,12 +39,12 @@ struct BenchResult {
         return Double(serverTime.nanoseconds) / 1000 / Double(latency.count)
     }
 
-    /// How much of one core the load generator used.
+    /// The fraction of one core that the load generator used.
     var clientLoad: Double {
         elapsed > .zero ? Double(clientTime.nanoseconds) / Double(elapsed.nanoseconds) : 0
     }
 
-    /// One JSON object in one line.
+    /// The result as a single-line JSON object.
     var json: [UInt8] {
         var writer = JSONWriter()
         writer.beginObject()
@@ -67,7 +67,7 @@ struct BenchResult {
         return writer.take()
     }
 
-    /// The line of the table.
+    /// The result as a table row.
     var row: [String] {
         let mode = rate.map { "\(Int($0))/s" } ?? "\(connections) conn."
         let cpu = serverMicrosecondsPerRequest.map { "\(rounded($0)) us" } ?? "-"
@@ -96,7 +96,7 @@ struct BenchResult {
     private func rounded(_ number: Double) -> Double { (number * 100).rounded() / 100 }
 }
 
-/// Reads clocks and processor times at the two ends of a measurement.
+/// Samples CPU times at the start and the end of a measurement window.
 struct BenchMeter {
     private let pids: [Int32]
     private let window: Range<Instant>
@@ -110,23 +110,23 @@ struct BenchMeter {
         self.window = window
     }
 
-    /// Takes a reading if an end has come.
+    /// Takes a sample if the window has started or ended.
     mutating func look(at now: Instant) {
         if first == nil && now >= window.lowerBound { first = reading() }
         if last == nil && now >= window.upperBound { last = reading() }
     }
 
-    /// When the next reading is due.
+    /// Returns the time of the next sample.
     func next(_ now: Instant) -> Instant {
         first == nil ? window.lowerBound : last == nil ? window.upperBound : .never
     }
 
-    /// Writes the differences into the result.
+    /// Stores the differences between the two samples in `result`.
     mutating func finish(_ result: inout BenchResult, at now: Instant) {
         look(at: now)
         guard let first else { return }
         let last = self.last ?? reading()
-        // What counts is chosen by the window; the readings may come a little late.
+        // The window decides which requests count; the samples may be taken slightly late.
         result.elapsed = window.upperBound - window.lowerBound
         if !pids.isEmpty { result.serverTime = last.server - first.server }
         result.clientTime = last.client - first.client

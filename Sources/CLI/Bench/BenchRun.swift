@@ -6,11 +6,11 @@ import Platform
 import Primitives
 import Telemetry
 
-/// Where the requests go.
+/// A server to send requests to.
 struct BenchTarget {
-    /// For the socket, `host:port`.
+    /// The socket address, as `host:port`.
     var address: String
-    /// For the `Host` field, and what shows who asks after it.
+    /// The value of the `Host` header, followed by the `Authorization` header if there is a token.
     var host: [UInt8]
     /// Nil for plain HTTP.
     var tls: BenchTLSContext?
@@ -29,7 +29,7 @@ struct BenchTarget {
     }
 }
 
-/// One connection and the request that is under way on it.
+/// A connection and its in-flight request.
 private final class BenchConnection {
     let descriptor: Descriptor
     let tls: BenchTLSSession?
@@ -37,7 +37,7 @@ private final class BenchConnection {
     var parser = ResponseParser()
     var output: [UInt8] = []
     var written = 0
-    /// Since when the request counts; nil while there is none.
+    /// The time from which the request's latency is measured; nil if the connection is idle.
     var since: Instant?
     var sent = Instant.zero
     var waitsToWrite = false
@@ -49,7 +49,7 @@ private final class BenchConnection {
     }
 }
 
-/// Drives one measurement after another over the same connections.
+/// Runs measurements in sequence over the same connections.
 struct BenchRun: ~Copyable {
     private let targets: [BenchTarget]
     private let requestTimeout: Instant.Span
@@ -61,7 +61,7 @@ struct BenchRun: ~Copyable {
     private var reopenAt = Instant.zero
     private var buffer = [UInt8](repeating: 0, count: 256 << 10)
 
-    // The present measurement.
+    // The current measurement.
     private var result: BenchResult
     private var pace: Pace
     private var window: Range<Instant>
@@ -84,12 +84,11 @@ struct BenchRun: ~Copyable {
         pace = Pace(rate: nil, start: .zero, end: .zero)
     }
 
-    /// Opens all connections.
     mutating func connect() throws(CommandFailure) {
         for place in connections.indices { try open(place) }
     }
 
-    /// Stores every key once, so that reads find something.
+    /// Writes every key once, so that reads find a value.
     mutating func load() throws(CommandFailure) {
         loading = 0
         let before = result
@@ -98,7 +97,8 @@ struct BenchRun: ~Copyable {
         drive(.put)
         loading = nil
         guard result.failed == 0 else {
-            throw CommandFailure(.unavailable, "storing the keys failed: \(result.firstError ?? "no answer")")
+            throw CommandFailure(
+                .unavailable, "loading the keys failed: \(result.firstError ?? "no response")")
         }
         result = before
     }
@@ -122,7 +122,7 @@ struct BenchRun: ~Copyable {
         pace = Pace(rate: rate, start: start, end: measured.upperBound)
     }
 
-    /// The loop of one measurement, which ends when its time is over and nothing is under way any more.
+    /// Runs the event loop of one measurement until its time is up and no request is in flight.
     private mutating func drive(_ operation: BenchOperation) {
         var ready: [Poller.Ready] = []
         var meter = BenchMeter(pids: pids, window: window)
@@ -154,8 +154,9 @@ struct BenchRun: ~Copyable {
         progress.show("\(operation):", count, "requests", until: window.upperBound)
     }
 
-    /// Whether there is nothing left to send. With a fixed rate, requests that were due in time are sent and
-    /// counted even after it, as long as one may take: leaving them out would hide what delayed them.
+    /// Whether there is nothing left to send. With a fixed rate, requests scheduled inside the window are
+    /// still sent and counted after it, for up to one request timeout: dropping them would hide the stall
+    /// that delayed them.
     private func isOver(_ now: Instant) -> Bool {
         if let loading { return loading == workload.keys || now >= window.upperBound }
         return now >= window.upperBound && pace.next(now) == nil
@@ -164,7 +165,8 @@ struct BenchRun: ~Copyable {
     // MARK: Sending
 
     private mutating func dispatch(_ operation: BenchOperation, at now: Instant) {
-        // No more rounds than there are idle connections: one that breaks at once must not hold up the loop.
+        // At most one iteration per idle connection, so that a connection that fails immediately can't block
+        // the loop.
         for _ in 0..<idle.count {
             guard let place = idle.last else { return }
             guard let connection = connections[place] else {
@@ -236,7 +238,9 @@ struct BenchRun: ~Copyable {
     }
 
     private mutating func receive(_ place: Int, _ connection: BenchConnection, _ count: Int) {
-        guard let since = connection.since else { return fail(place, "bytes that nobody asked for") }
+        guard let since = connection.since else {
+            return fail(place, "the server sent data without a request")
+        }
         switch connection.parser.feed(buffer[..<count]) {
         case .incomplete: return
         case .malformed(let reason): fail(place, reason)
@@ -255,7 +259,8 @@ struct BenchRun: ~Copyable {
         }
     }
 
-    /// A closed loop counts what was completed in its time; a fixed rate, what was due in it.
+    /// A closed loop counts the requests that completed inside the window; a fixed rate, those scheduled
+    /// inside it.
     private func counts(since: Instant, at now: Instant) -> Bool {
         loading != nil || window.contains(pace.isFixed ? since : now)
     }
@@ -286,7 +291,7 @@ struct BenchRun: ~Copyable {
         return BenchConnection(descriptor, tls: session, target: index)
     }
 
-    /// Tries one connection again, at any target.
+    /// Tries to reopen one connection, to any target.
     private mutating func reopen(_ place: Int, at now: Instant) {
         for step in targets.indices {
             let target = (place + step) % targets.count
@@ -295,7 +300,7 @@ struct BenchRun: ~Copyable {
             if (try? adopt(connection, place)) != nil { return }
             idle.append(place)
         }
-        // No connection at all: with a fixed rate the requests that are due go on waiting.
+        // No target is reachable. With a fixed rate, the scheduled requests keep waiting.
         result.note("cannot connect")
         reopenAt = now + .milliseconds(20)
     }
@@ -315,7 +320,7 @@ struct BenchRun: ~Copyable {
         return "\(error)"
     }
 
-    /// Ends a connection; its request, if there is one, has failed.
+    /// Closes a connection and counts its in-flight request, if any, as failed.
     private mutating func fail(_ place: Int, _ reason: String) {
         guard let connection = connections[place] else { return }
         if let since = connection.since {
@@ -335,7 +340,7 @@ struct BenchRun: ~Copyable {
             guard let connection = connections[place], connection.since != nil,
                 now - connection.sent >= requestTimeout
             else { continue }
-            fail(place, "no answer in time")
+            fail(place, "the request timed out")
         }
     }
 }

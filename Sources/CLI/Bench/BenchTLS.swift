@@ -7,7 +7,7 @@ import Platform
 import Primitives
 import TLS
 
-/// The trusted authorities and the client certificate that the environment names.
+/// The trusted CAs and the client certificate that the environment specifies.
 final class BenchTLSContext {
     fileprivate let pointer: OpaquePointer
     /// Called by OpenSSL during handshakes.
@@ -30,7 +30,7 @@ final class BenchTLSContext {
             throw CommandFailure(.failure, failure)
         }
         if !trust.hasAuthorities {
-            try check(SSL_CTX_set_default_verify_paths(pointer), "the system's authorities")
+            try check(SSL_CTX_set_default_verify_paths(pointer), "the system's CA certificates")
         }
         guard !trust.hasIdentity, let certificate = environment["PARLEY_CLIENT_CERT"] else { return }
         try check(SSL_CTX_use_certificate_chain_file(pointer, certificate), certificate)

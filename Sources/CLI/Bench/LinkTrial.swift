@@ -1,5 +1,5 @@
-// Two ends of a link in two threads, over real datagrams on this machine's loopback: how many messages pass,
-// how long they take, and what they cost.
+// Benchmarks the two ends of a link in two threads, over UDP on the loopback interface: throughput, latency
+// and CPU cost.
 
 import Links
 import Platform
@@ -7,30 +7,30 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// What is measured.
+/// The parameters of a link benchmark.
 struct LinkTrial: Sendable {
-    /// The promise that messages are sent with.
+    /// The delivery guarantee of the messages.
     var rung = LinkRung.perfect
-    /// Bytes of each message; eight at least, for when it was due.
+    /// The message size in bytes; at least 8, to hold the scheduled send time.
     var size = 100
-    /// Messages a second; nil for as many as go.
+    /// Messages per second; nil for as fast as possible.
     var rate: Double?
-    /// How long messages are sent.
+    /// How long to send messages.
     var duration = Instant.Span.seconds(5)
-    /// Whether datagrams bear a tag instead of a checksum.
+    /// Whether datagrams carry an authentication tag instead of a checksum.
     var isSealed = false
 
-    /// What one end counted.
+    /// The statistics of one end.
     struct Side: Sendable {
         var messages = 0
-        /// Messages that were due and found the link full.
+        /// The number of sends that were rejected because the link was full.
         var refused = 0
         var processorTime = Instant.Span.zero
         var datagrams = 0
         var unsent = 0
         var counters = LinkCounters()
         var roundTrip: Instant.Span?
-        /// From when a message was due until it was delivered, in nanoseconds.
+        /// The time from a message's scheduled send to its delivery, in nanoseconds.
         var latency = LatencyHistogram()
     }
 
@@ -74,9 +74,10 @@ struct LinkTrial: Sendable {
     }
 }
 
-/// One end, in its thread.
+/// One end of the link, which runs in its own thread.
 struct LinkTrialEnd: ~Copyable, Sendable {
-    /// Fair-loss messages that may leave in one turn: what is more would only fill the receiver's buffer.
+    /// The maximum number of fair-loss messages sent per iteration; more would only overflow the receiver's
+    /// buffer.
     private static let mostInTurn = 512
 
     private let trial: LinkTrial
@@ -114,7 +115,7 @@ struct LinkTrialEnd: ~Copyable, Sendable {
         let before = Clock.threadTime()
         guard (try? poller.add(socket.descriptor, token: 1, for: .read)) != nil else { return side }
         var ready: [Poller.Ready] = []
-        // Whatever is under way at the end may still arrive.
+        // Leave time for in-flight messages to arrive.
         let end = start + trial.duration + .milliseconds(500)
         var now = Clock.now()
         while now < end {
@@ -133,7 +134,7 @@ struct LinkTrialEnd: ~Copyable, Sendable {
         return side
     }
 
-    /// Sends what is due; when the next message is.
+    /// Sends the messages that are due, and returns the time of the next one.
     private mutating func offer(at now: Instant) -> Instant {
         guard now >= start, now < start + trial.duration else { return now < start ? start : .never }
         let elapsed = Double((now - start).nanoseconds)
@@ -151,7 +152,7 @@ struct LinkTrialEnd: ~Copyable, Sendable {
                 content, kind: 1, on: trial.rung, expires: now + .seconds(60), at: now)
             guard number != nil else {
                 side.refused += 1
-                // Room comes with an acknowledgement.
+                // An acknowledgement will free space.
                 return .never
             }
             side.messages += 1

@@ -11,20 +11,21 @@ import Telemetry
 struct LinksBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "links",
-        abstract: "Measure how many messages a link carries, how fast, and at what cost.",
+        abstract: "Measure a link's throughput, latency and CPU cost.",
         discussion: """
-            Sends messages from one thread to another by datagrams over this machine's loopback, \
-            over the same links as between nodes; no server is needed. With --rate a message is \
-            due at a fixed time and its latency counts from then.
+            Sends UDP messages between two threads over the loopback interface, using the same link \
+            protocol as the nodes. No server is needed. With --rate, messages follow a fixed schedule and \
+            latency is measured from the scheduled time.
 
               parley bench links --rung perfect --rate 25000
               parley bench links --rung fairLoss --rate 200000 --sealed
             """)
 
-    @Option(help: ArgumentHelp("fairLoss, perfect or fifo.", valueName: "rung")) var rung = "perfect"
-    @Option(help: ArgumentHelp("How many bytes a message has.", valueName: "size")) var size = ByteSize(100)
+    @Option(help: ArgumentHelp("The delivery guarantee: fairLoss, perfect or fifo.", valueName: "rung"))
+    var rung = "perfect"
+    @Option(help: ArgumentHelp("The size of each message.", valueName: "size")) var size = ByteSize(100)
     @Option(
-        help: ArgumentHelp("Messages a second, at fixed times; else as many as go.", valueName: "number"))
+        help: ArgumentHelp("Messages per second. (default: as fast as possible)", valueName: "number"))
     var rate: Double?
     @Option(help: ArgumentHelp("How long to send.", valueName: "time")) var duration = TimeSpan(.seconds(5))
     @Flag(help: "Authenticate datagrams with SipHash, without encryption.") var sealed = false

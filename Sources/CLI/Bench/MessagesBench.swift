@@ -8,16 +8,16 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// Measures messages from one participant to another, over HTTP alone.
+/// Benchmarks messaging between two participants, using only the HTTP API.
 struct MessagesBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "messages",
-        abstract: "Measure how many messages pass from one participant to another, and how fast.",
+        abstract: "Measure the throughput and latency of messages between two participants.",
         discussion: """
-            Registers a participant at the first endpoint and one at the last, and sends reliable \
-            messages from the one to the other. What is due together goes in one request, and is \
-            taken out of the inbox by long polls. A latency counts from when a message was due \
-            until the receiver had read it.
+            Registers one participant at the first endpoint and one at the last, and sends reliable \
+            messages between them. Messages that are due together are batched in one request, and the \
+            receiver long-polls its inbox. Latency is measured from a message's scheduled time until the \
+            receiver has read it.
 
               parley bench messages --endpoints http://127.0.0.1:7071,http://127.0.0.1:7072
               parley bench messages --rate 10000 --pids $(pgrep -d, parley)
@@ -30,15 +30,15 @@ struct MessagesBench: ParsableCommand {
             valueName: "url,…"))
     var endpoints: String?
     @Option(
-        help: ArgumentHelp("Messages a second, at fixed times; else as many as go.", valueName: "number"))
+        help: ArgumentHelp("Messages per second. (default: as fast as possible)", valueName: "number"))
     var rate: Double?
-    @Option(help: ArgumentHelp("How many bytes a message has.", valueName: "size")) var size = ByteSize(100)
-    @Option(help: ArgumentHelp("How many messages one request has at most.", valueName: "number"))
+    @Option(help: ArgumentHelp("The size of each message.", valueName: "size")) var size = ByteSize(100)
+    @Option(help: ArgumentHelp("The maximum number of messages per request.", valueName: "number"))
     var batch = 200
     @Option(help: ArgumentHelp("How long to send.", valueName: "time")) var duration = TimeSpan(.seconds(5))
     @Option(
         help: ArgumentHelp(
-            "Processes on this machine whose processor time is the servers'.", valueName: "pid,…"))
+            "The local server processes whose CPU time is measured.", valueName: "pid,…"))
     var pids: String?
     @Flag(help: "Print one JSON object.") var json = false
 
@@ -63,7 +63,7 @@ struct MessagesBench: ParsableCommand {
         for (name, node) in [("\(receiver)-sender", here), (receiver, there)] {
             let call = Call("PUT", "/participants/\(name)", query: [("ttl", "11m")])
             guard case .answered(let answer) = client.ask(call, at: node), answer.status < 300 else {
-                throw CommandFailure(.unavailable, "\(node) does not take a participant")
+                throw CommandFailure(.unavailable, "cannot register a participant at \(node)")
             }
         }
         defer {
@@ -91,7 +91,7 @@ struct MessagesBench: ParsableCommand {
         var firstError: String?
     }
 
-    /// Sends what is due, until the time is over.
+    /// Sends messages on schedule until the duration has elapsed.
     private func send(
         to receiver: String, at node: Endpoint, with client: inout ClusterClient<CurlTransport>
     ) -> Sent {
@@ -106,7 +106,7 @@ struct MessagesBench: ParsableCommand {
             var due: [Instant] = []
             while due.count < batch, let since = pace.take(now) { due.append(since) }
             guard !due.isEmpty else {
-                // A millisecond at least: what is due by then goes together.
+                // Sleep for at least a millisecond, so that the messages due by then form a batch.
                 usleep(UInt32(max(1_000, (next - now).nanoseconds / 1_000)))
                 continue
             }
@@ -115,7 +115,7 @@ struct MessagesBench: ParsableCommand {
                 fields: [("Content-Type", "application/json")], body: list(due, to: receiver))
             sent.requests += 1
             guard case .answered(let answer) = client.ask(call, at: node) else {
-                sent.firstError = sent.firstError ?? "no answer"
+                sent.firstError = sent.firstError ?? "no response"
                 continue
             }
             let refused = answer.status < 300 ? count("\"refused\"", in: answer.body) : due.count
@@ -124,7 +124,7 @@ struct MessagesBench: ParsableCommand {
             }
             sent.refused += refused
             sent.messages += due.count - refused
-            // The link is full: it needs a moment.
+            // The link is full, so back off briefly.
             if refused > 0 { usleep(1_000) }
         }
         return sent
@@ -179,13 +179,13 @@ struct MessagesBench: ParsableCommand {
     }
 }
 
-/// What the receiver has counted.
+/// The receiver's statistics.
 final class MessageTally: Sendable {
     struct Values: Sendable {
-        /// How many will have come in the end; nil while more are sent.
+        /// The total number of messages sent; nil while the sender is running.
         var expected: Int?
         var received = 0, polls = 0
-        /// From when a message was due until it was read, in nanoseconds.
+        /// The time from a message's scheduled send until it was read, in nanoseconds.
         var latency = LatencyHistogram()
         var firstError: String?
     }
@@ -193,7 +193,7 @@ final class MessageTally: Sendable {
     let tally = Mutex(Values())
 }
 
-/// Takes messages out of an inbox, in a thread of its own.
+/// Drains an inbox in its own thread.
 private struct InboxReader: ~Copyable, Sendable {
     let name: String
     let endpoint: Endpoint
@@ -214,14 +214,14 @@ private struct InboxReader: ~Copyable, Sendable {
                 tally.received += times.count
                 for time in times { tally.latency.record(UInt64(max(0, now.nanoseconds - time))) }
                 guard let expected = tally.expected else { return false }
-                // What does not come within a second of silence does not come at all.
+                // After a second without messages, the rest count as lost.
                 return tally.received >= expected || times.isEmpty
             }
             if isOver { return }
         }
     }
 
-    /// When the messages of an answer were due, as their bodies say.
+    /// Parses the scheduled send times from the message bodies in a response.
     private static func times(in body: [UInt8]) -> [Int64] {
         var times: [Int64] = []
         do throws(JSONError) {

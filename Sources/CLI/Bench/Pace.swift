@@ -4,7 +4,7 @@
 
 import Primitives
 
-/// When requests are due.
+/// The send schedule of a benchmark.
 struct Pace {
     /// Nanoseconds between arrivals; nil for a closed loop.
     private let interval: Double?
@@ -12,7 +12,7 @@ struct Pace {
     private let end: Instant
     private var arrivals = 0
 
-    /// `rate` is in requests a second; nil makes each connection send as soon as it has its answer.
+    /// `rate` is in requests per second; with nil, each connection sends as soon as it has a response.
     init(rate: Double?, start: Instant, end: Instant) {
         interval = rate.map { 1e9 / $0 }
         self.start = start
@@ -21,21 +21,21 @@ struct Pace {
 
     var isFixed: Bool { interval != nil }
 
-    /// When the next request is due; nil if there is none before the end.
+    /// Returns the scheduled time of the next request; nil if there is none before the end.
     func next(_ now: Instant) -> Instant? {
         guard let interval else { return now < end ? now : nil }
         let due = Instant(nanoseconds: start.nanoseconds + Int64(Double(arrivals) * interval))
         return due < end ? due : nil
     }
 
-    /// Takes the next request if it is due, and answers since when.
+    /// Removes the next request if it is due, and returns its scheduled time.
     mutating func take(_ now: Instant) -> Instant? {
         guard let due = next(now), due <= now else { return nil }
         arrivals += 1
         return due
     }
 
-    /// How many requests were due by `now` and were never taken.
+    /// Returns the number of requests that were due by `now` but never sent.
     mutating func overdue(_ now: Instant) -> Int {
         guard isFixed else { return 0 }
         var count = 0

@@ -1,14 +1,14 @@
-// Just enough HTTP/1.1 to know where a response ends (RFC 9112, section 6): a load generator must not spend
-// its time on what it does not need. It is no model for a client that faces strangers.
+// Parses just enough HTTP/1.1 to find the end of a response (RFC 9112, section 6), to keep the load generator
+// cheap. Not suitable for untrusted servers.
 
-/// Follows the bytes of one response at a time on a connection that stays open.
+/// An incremental parser for the responses on a persistent connection.
 struct ResponseParser {
-    /// What the bytes so far amount to.
+    /// The result of parsing the bytes received so far.
     enum Progress: Equatable {
         case incomplete
-        /// The whole response has come.
+        /// The whole response has been received.
         case complete(status: Int, closes: Bool)
-        /// The server speaks something else, or more than was asked for.
+        /// The data is not valid HTTP/1.1, or continues after the response.
         case malformed(String)
     }
 
@@ -24,19 +24,19 @@ struct ResponseParser {
     private static let headLimit = 64 << 10
 
     private var state = State.head
-    /// The head, a chunk's size line or a trailer line, as far as it has come.
+    /// The part of the head, chunk size line or trailer line received so far.
     private var line: [UInt8] = []
     private var status = 0
     private var closes = false
 
-    /// Makes ready for the next response.
+    /// Prepares for the next response.
     mutating func reset() {
         state = .head
         line.removeAll(keepingCapacity: true)
         closes = false
     }
 
-    /// Goes on with the bytes that came.
+    /// Parses newly received bytes.
     mutating func feed(_ bytes: ArraySlice<UInt8>) -> Progress {
         var rest = bytes
         while !rest.isEmpty {
@@ -90,7 +90,7 @@ struct ResponseParser {
         guard let first = lines.first, first.count >= 12, first.starts(with: "HTTP/1.".utf8),
             let code = decimal(first[(first.startIndex + 9)..<(first.startIndex + 12)])
         else { return "not an HTTP/1.1 response" }
-        // 100 and its kin announce the response that follows.
+        // A 1xx response is interim; the final one follows.
         guard code >= 200 else { return nil }
         status = code
         closes = first[first.startIndex + 7] == UInt8(ascii: "0")
@@ -98,7 +98,7 @@ struct ResponseParser {
         var isChunked = false
         for field in lines.dropFirst() {
             if let value = self.value(of: "content-length", in: field) {
-                guard let number = decimal(value) else { return "a Content-Length that is no number" }
+                guard let number = decimal(value) else { return "the Content-Length is not a number" }
                 length = number
             } else if let value = self.value(of: "transfer-encoding", in: field) {
                 isChunked = lowercased(value) == Array("chunked".utf8)
@@ -119,11 +119,11 @@ struct ResponseParser {
     private mutating func feedChunkSize(_ rest: inout ArraySlice<UInt8>) -> String? {
         guard takeLine(&rest) else { return nil }
         defer { line.removeAll(keepingCapacity: true) }
-        // The end of the chunk before leaves an empty line here.
+        // The CRLF after the previous chunk appears here as an empty line.
         let digits = line.prefix { $0 != UInt8(ascii: ";") && $0 != 13 }
         if digits.isEmpty { return nil }
         guard let size = Int(String(decoding: digits, as: UTF8.self), radix: 16), size >= 0 else {
-            return "a chunk's size that is no number"
+            return "a chunk size is not a number"
         }
         state = size == 0 ? .trailers : .chunkData(left: size)
         return nil
@@ -136,7 +136,7 @@ struct ResponseParser {
         return nil
     }
 
-    /// Moves bytes into `line` up to a line feed, which is dropped; false if it has not come yet.
+    /// Moves bytes into `line` up to a line feed, which is dropped. Returns false if the line is incomplete.
     private mutating func takeLine(_ rest: inout ArraySlice<UInt8>) -> Bool {
         guard let end = rest.firstIndex(of: 10) else {
             line.append(contentsOf: rest)
@@ -148,7 +148,7 @@ struct ResponseParser {
         return true
     }
 
-    /// The value of the field in this line, if it has this name, without the white space around it.
+    /// Returns the trimmed value of this header line if the header has this name.
     private func value(of name: StaticString, in field: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         let count = name.utf8CodeUnitCount
         guard field.count > count, field[field.startIndex + count] == UInt8(ascii: ":") else { return nil }

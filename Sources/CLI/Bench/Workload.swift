@@ -1,30 +1,28 @@
-// The requests of a measurement, as bytes ready to send, in Parley's own dialect and in etcd's JSON.
+// Encodes benchmark requests for Parley's API and for etcd's JSON API.
 
 import ArgumentParser
 import ParleyClient
 import Primitives
 
-/// What is measured.
 enum BenchOperation: String, CaseIterable, ExpressibleByArgument {
     /// Puts of random keys.
     case put
     /// Linearizable reads of random keys.
     case get
-    /// Reads of random keys that need not be fresh.
+    /// Stale reads of random keys.
     case stale
     /// Puts and linearizable reads, in the proportion of `--write-percent`.
     case mixed
-    /// Linearizable reads of `--range` keys from a random one on.
+    /// Linearizable reads of `--range` keys, starting at a random key.
     case range
 }
 
-/// How to say it.
+/// The API that requests are encoded for.
 enum BenchDialect {
     case native
     case etcd
 }
 
-/// Makes the requests.
 struct Workload {
     var dialect: BenchDialect
     var keys: Int
@@ -35,7 +33,7 @@ struct Workload {
 
     private var generator: SeededGenerator
     private let keyTexts: [[UInt8]]
-    /// Values as they are sent: base 64 for etcd.
+    /// The values as sent: base64 for etcd.
     private let values: [[UInt8]]
     private let rangeEnd: [UInt8]
 
@@ -61,7 +59,7 @@ struct Workload {
             return form(
                 Array((prefix + String(repeating: "0", count: max(0, 8 - digits.count)) + digits).utf8))
         }
-        // Letters that hardly compress, so that no layer below gains by what real values would not give.
+        // Random letters compress poorly, so no lower layer gains an unrealistic advantage.
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
         values = (0..<16).map { _ in
             let value = (0..<valueSize).map { _ in letters[Int(generator.next(below: 64))] }
@@ -145,7 +143,7 @@ struct Workload {
         for part in body { bytes += part }
     }
 
-    /// The rest of the head after the target.
+    /// Appends the rest of the request head, after the request target.
     private func finish(_ host: [UInt8], length: Int?, to bytes: inout [UInt8]) {
         bytes += " HTTP/1.1\r\nHost: ".utf8
         bytes += host

@@ -18,7 +18,7 @@ package struct ChildEnvironment {
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }
-        // Scripts read a credential in PARLEY_TOKEN themselves, so only a fencing token displaces it.
+        // Scripts read a credential from PARLEY_TOKEN themselves, so only a fencing token replaces it.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
             // Without a credential in the environment, this leaves the endpoint's own.
             let own = try? parent.authenticated([endpoints[0]], tokenFile: nil)
@@ -42,7 +42,7 @@ package struct ChildEnvironment {
 
     package mutating func set(_ name: String, _ value: String?) { changes.updateValue(value, forKey: name) }
 
-    /// The lines for `posix_spawn`, given those that this process was started with.
+    /// Returns the `NAME=value` entries for `posix_spawn`, given this process's own.
     package func lines(inheriting inherited: [String] = Spawn.inheritedEnvironment()) -> [String] {
         let kept = inherited.filter { line in changes.index(forKey: String(line.prefix { $0 != "=" })) == nil
         }

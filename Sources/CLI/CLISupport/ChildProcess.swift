@@ -1,18 +1,18 @@
 package import Glibc
 package import Platform
 
-/// A process that this one started: its output can be read, it can be stopped, and it learns of this
-/// process's death through its standard input.
+/// A child process with captured output. It detects this process's death by the end of its standard input.
 package final class ChildProcess {
     package let pid: pid_t
-    /// What it writes to standard output and error; not blocking, here and there.
+    /// The child's standard output and error; non-blocking at both ends.
     package let output: Descriptor
-    /// Never written to; closed by the kernel at the latest.
+    /// The write end of the child's standard input. It is never written to, and closes when this process
+    /// dies.
     private let lifeline: Descriptor
     package private(set) var ending: Ending?
 
-    /// Starts this program again with other arguments, in a process group of its own so that a terminal's
-    /// Ctrl-C does not reach it, and with no signal blocked.
+    /// Starts this executable with other arguments and no blocked signals. The child gets its own process
+    /// group, so that Ctrl-C on the terminal does not reach it.
     package init(arguments: [String]) throws(SystemError) {
         let input = try Pipe.make()
         let output = try Pipe.make()
@@ -21,7 +21,7 @@ package final class ChildProcess {
             try attempt("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
         }
         let (reading, writing) = (input.reading.number, output.writing.number)
-        // Its environment holds where the program's libraries are.
+        // The environment may contain the library search path.
         pid = try Spawn.start(
             Spawn.ownProgram(), ["parley"] + arguments, environment: Spawn.inheritedEnvironment()
         ) { actions in
@@ -33,12 +33,12 @@ package final class ChildProcess {
         lifeline = input.writing
     }
 
-    /// Sends a signal, unless the process has ended.
+    /// Sends a signal, unless the process has exited.
     package func signal(_ number: Int32) {
         if ending == nil { kill(pid, number) }
     }
 
-    /// Looks whether the process has ended, without waiting for it.
+    /// Checks whether the process has exited, without blocking.
     package func reap() -> Ending? {
         if ending == nil { ending = Ending.look(at: pid) }
         return ending

@@ -5,14 +5,14 @@ import JSON
 
 /// A long option or flag of a command.
 package struct CommandOption {
-    /// Without the dashes.
+    /// The name without the leading dashes.
     package let name: String
-    /// It takes no value.
+    /// Whether the option takes no value.
     package let isFlag: Bool
-    /// It is declared as an array, so the parser keeps every occurrence.
+    /// Whether the option is declared as an array, so that the parser keeps every occurrence.
     let isRepeating: Bool
 
-    /// The environment variable that stands for it in `parley serve`.
+    /// The equivalent environment variable of `parley serve`.
     package var variable: String { "PARLEY_" + name.uppercased().map { $0 == "-" ? "_" : $0 } }
 
     /// The options of a command. This takes milliseconds, so ordinary command lines avoid it.
@@ -44,7 +44,8 @@ package enum RepeatedOptions {
         }
     }
 
-    /// The parser never takes a word that begins with two dashes as a value. Words after `--` are no options.
+    /// The parser never accepts an argument that starts with two dashes as a value. Arguments after `--` are
+    /// not options.
     private static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
         let words = arguments.prefix { $0 != "--" }
         return words.indices.filter { words[$0].hasPrefix("--") }.compactMap { index in

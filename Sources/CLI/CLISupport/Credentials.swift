@@ -1,4 +1,5 @@
-// Where a command finds its credential. It is never an argument, which every user of the machine could read.
+// Finds a command's credential. It is never passed as an argument, which every user of the machine could
+// read.
 
 import Glibc
 import ParleyClient
@@ -17,7 +18,7 @@ package enum CredentialVariable {
 }
 
 extension Environment {
-    /// The same without any credential.
+    /// This environment without any credential.
     package var withoutCredentials: Environment {
         without(CredentialVariable.token, CredentialVariable.legacy, CredentialVariable.file)
     }
@@ -58,7 +59,6 @@ extension Environment {
     }
 }
 
-/// Reads token files.
 enum TokenFile {
     /// A pipe can be read only once, and a command may create several clients.
     private static let pipes = Mutex<[String: TokenSource]>([:])
@@ -88,7 +88,7 @@ enum TokenFile {
     static func token(in bytes: [UInt8], from origin: String) throws(CommandFailure) -> String {
         let text = secretText(bytes).filter { !$0.isNewline }
         guard !text.isEmpty, text.utf8.allSatisfy({ (33...126).contains($0) }) else {
-            throw .usage("\(origin) holds no token: parley login makes one")
+            throw .usage("\(origin) holds no token: create one with parley login")
         }
         return text
     }

@@ -1,30 +1,28 @@
 package import ParleyClient
 package import Platform
 
-/// What the program tells the shell.
+/// The exit codes of the command line.
 package enum ExitStatus: Int32 {
-    /// Done.
     case success = 0
-    /// It did not work.
     case failure = 1
-    /// The command line is wrong.
+    /// The command line is invalid.
     case usage = 2
-    /// There is no such key.
+    /// The key or resource does not exist.
     case notFound = 3
-    /// The condition of a write does not hold.
+    /// A write's precondition failed.
     case preconditionFailed = 4
-    /// The cluster is unavailable, or nobody knows whether a write happened or a history is sound.
+    /// The cluster is unavailable, or the outcome of a write or of a history check is unknown.
     case unavailable = 5
-    /// What a command was to hold was not free in time (`EX_TEMPFAIL` of sysexits).
+    /// A lock or other resource was not acquired in time (`EX_TEMPFAIL` in sysexits).
     case notHad = 75
-    /// What a command held was lost while it ran, and the command was stopped.
+    /// A lock or other resource was lost while the command ran, and the command was stopped.
     case lost = 76
 }
 
-/// Ends the program with one line on standard error.
+/// An error that exits the program with one line on standard error.
 package struct CommandFailure: Error {
     package var code: ExitStatus
-    /// Without the program's name before it or a line feed after it.
+    /// The message, without the program name or a trailing line feed.
     package var message: String
 
     package init(_ code: ExitStatus, _ message: String) {
@@ -32,7 +30,7 @@ package struct CommandFailure: Error {
         self.message = message
     }
 
-    /// A wrong flag, argument or environment variable.
+    /// An invalid flag, argument or environment variable.
     package static func usage(_ message: String) -> CommandFailure { CommandFailure(.usage, message) }
 
     package init(_ error: ClientError) {
@@ -46,16 +44,16 @@ package struct CommandFailure: Error {
         self.init(code, "\(error)")
     }
 
-    /// Standard output did not take what there was to say.
+    /// A write to standard output failed.
     init(unwritten error: SystemError) {
         self.init(.failure, "cannot write to standard output: \(error.reason)")
     }
 
-    /// The system refused something, after words that say what was tried.
+    /// A system call failed; `context` describes the attempted operation.
     package init(_ purpose: String, _ error: SystemError) { self.init(.failure, "\(purpose): \(error)") }
 }
 
-/// Runs system calls and turns their error into the program's, after words that say what was tried.
+/// Runs `body` and converts its `SystemError` to a `CommandFailure` that starts with `context`.
 package func system<Result: ~Copyable>(
     _ purpose: String, _ body: () throws(SystemError) -> Result
 ) throws(CommandFailure) -> Result {

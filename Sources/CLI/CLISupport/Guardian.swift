@@ -1,18 +1,18 @@
-// What a program started for as long as it holds something must end when the program is killed, which leaves
-// it no time to see to that. So a second process stands by, and learns of its death as the kernel closes a
-// pipe.
+// A command that runs under a lock or lease must stop when this program is killed, but a killed program can't
+// clean up. A helper process does that instead. It detects the death when the kernel closes a pipe.
 
 package import Glibc
 package import Platform
 import Primitives
 import Synchronization
 
-/// Ends the commands of this program if it dies.
+/// A helper process that terminates this program's child commands if this program dies.
 package final class Guardian: Sendable {
-    /// The word on the command line by which this program is started as a guardian.
+    /// The hidden subcommand that starts this executable as the reaper.
     package static let word = "guardian"
 
-    /// What it is told: a command is about to start (process 0), has this process, or has ended (-1).
+    /// A message to the reaper: a command is about to start (process 0), has this process ID, or has exited
+    /// (-1).
     private struct News {
         static let size = 8
         var number: Int32
@@ -25,11 +25,11 @@ package final class Guardian: Sendable {
     private let lifeline: Descriptor
     private let mark: String
     private let count = Mutex<Int32>(0)
-    /// Where it says that it stands by; -1 once it has.
+    /// The pipe on which the reaper reports that it is ready; -1 once it has.
     private let readiness: Mutex<Int32>
 
-    /// Starts it, and does not wait until it stands by: the sooner this is done, the less the first command
-    /// waits. Where several threads start processes, this comes before them.
+    /// Starts the reaper without waiting until it is ready, so calling this early shortens the first
+    /// command's wait. Call it before other threads start processes.
     package init() throws(SystemError) {
         mark = hexadecimal(UInt64.random(in: .min ... .max), digits: 16)
         let pipe = try Pipe.make()
@@ -40,7 +40,7 @@ package final class Guardian: Sendable {
         ) { actions in
             posix_spawn_file_actions_adddup2(&actions, end, STDIN_FILENO)
             posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
-            // Whoever reads what this program says must not wait for the guardian.
+            // A reader of this program's standard error must not have to wait for the reaper to exit.
             posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0)
         }
         readiness = Mutex(answers.keepReading())
@@ -48,13 +48,13 @@ package final class Guardian: Sendable {
     }
 
     deinit {
-        // Nothing runs any more.
+        // No command is running any more.
         kill(process, SIGKILL)
         waitpid(process, nil, 0)
     }
 
-    /// A number for a command that is about to start, and the mark that its environment is to have. Waits
-    /// until the guardian stands by: no command runs without it.
+    /// Returns an ID for a command that is about to start, and the marker for its environment. Waits until
+    /// the reaper is ready, so that no command runs without it.
     package func expect() throws(SystemError) -> (number: Int32, mark: String) {
         try readiness.withLock { end throws(SystemError) in
             guard end >= 0 else { return }
@@ -73,22 +73,22 @@ package final class Guardian: Sendable {
         return (number, Self.mark(mark, number))
     }
 
-    /// The command with this number has a process.
+    /// Reports a command's process ID.
     package func began(_ number: Int32, _ process: pid_t) { tell(News(number: number, process: process)) }
 
-    /// The command with this number has ended. What it left is left alone.
+    /// Reports that a command has exited. Its background processes are left running.
     package func ended(_ number: Int32) { tell(News(number: number, process: -1)) }
 
     private func tell(_ news: News) { try? Terminal.writeAll(news.bytes, to: lifeline.number) }
 
     private static func mark(_ guardian: String, _ number: Int32) -> String { "\(guardian).\(number);" }
 
-    // MARK: In the other process
+    // MARK: In the reaper process
 
-    /// Waits for the program with this mark to end, and ends those commands that still run then.
+    /// Waits until the parent program exits, then terminates its commands that are still running.
     package static func stand(by mark: String) {
         for number in [SIGTERM, SIGINT, SIGHUP, SIGQUIT] { signal(number, SIG_IGN) }
-        // So that it survives who kills all programs of this one's name.
+        // Change the process name, so that the reaper survives a `killall parley`.
         if let name = try? Files.open("/proc/self/comm", .update) {
             try? Terminal.writeAll(Array(Self.word.utf8), to: name.number)
         }

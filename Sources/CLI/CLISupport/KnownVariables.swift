@@ -2,7 +2,7 @@
 
 import Primitives
 
-/// The `PARLEY_*` variables that mean something. Those of a node follow from its options.
+/// The `PARLEY_*` variables that Parley recognizes. A node's variables are derived from its options.
 package enum KnownVariables {
     /// Settings of client commands.
     private static let client = [
@@ -10,7 +10,7 @@ package enum KnownVariables {
         "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY",
     ]
 
-    /// What Parley gives to the commands that it runs, and what its tests set.
+    /// Variables that Parley passes to the commands that it runs, or that its tests set.
     private static let inherited: Set = [
         "PARLEY_LOCK", "PARLEY_ELECTION", "PARLEY_SEMAPHORE", "PARLEY_FENCE", "PARLEY_FENCING_TOKEN",
         "PARLEY_LEASE", "PARLEY_EVENT", "PARLEY_KEY", "PARLEY_REVISION", "PARLEY_JOB", "PARLEY_PART",

@@ -1,12 +1,12 @@
-/// Cuts a stream of bytes into lines.
+/// Splits a byte stream into lines.
 package struct LineSplitter {
     private let limit: Int
     private var rest: [UInt8] = []
 
     package init(limit: Int = 64 << 10) { self.limit = limit }
 
-    /// Adds bytes and hands out the lines that they complete, without their line feeds. A line that will not
-    /// end is cut at the limit.
+    /// Appends bytes and returns the completed lines, without line feeds. An unterminated line is returned
+    /// once it exceeds the limit.
     package mutating func add(_ bytes: some Collection<UInt8>) -> [[UInt8]] {
         rest.append(contentsOf: bytes)
         var lines: [[UInt8]] = []
@@ -20,7 +20,7 @@ package struct LineSplitter {
         return lines
     }
 
-    /// What is left when the stream ends.
+    /// Returns the incomplete last line at the end of the stream.
     package mutating func finish() -> [UInt8] {
         defer { rest = [] }
         return rest

@@ -1,8 +1,8 @@
 /// A password from a line of standard input, which may be a file that was saved on Windows.
 package struct Password {
-    /// Without a byte order mark and a carriage return. Spaces are part of a password.
+    /// The password without a byte order mark or carriage return. Spaces are significant.
     package let text: String
-    /// The line as it is, if that differs. Earlier releases set passwords in this form.
+    /// The unmodified line, if it differs from `text`. Earlier releases set passwords that way.
     package let verbatim: String?
 
     /// `line` does not include the line feed.

@@ -2,17 +2,17 @@ package import Glibc
 import Platform
 import Primitives
 
-/// What descends from commands, wherever it went since: found by its parents, its process group, and a mark
-/// in its environment, which also those have who left both.
+/// The descendants of some commands. They are found by parent process, by process group, and by a marker in
+/// the environment, which also identifies processes that have left both.
 package struct ProcessTree {
-    /// The variable that holds the marks of all commands that a process belongs to.
+    /// The environment variable with the markers of all commands that a process descends from.
     package static let variable = "PARLEY_RUN"
-    /// From SIGTERM to SIGKILL.
+    /// The time between SIGTERM and SIGKILL.
     private static let grace = Instant.Span.milliseconds(300)
-    /// What can't be killed for so long, as a process in the midst of a disk's fault, is left alone.
+    /// How long to keep trying to kill a process, such as one that is blocked on a failing disk.
     private static let patience = Instant.Span.seconds(10)
 
-    /// A process, which another one of its number is not.
+    /// Identifies a process even if its ID is reused.
     private struct Identity: Hashable {
         let process: pid_t
         let start: UInt64
@@ -24,24 +24,25 @@ package struct ProcessTree {
         let group: pid_t
     }
 
-    /// The commands themselves, and by what their descendants are known.
+    /// The commands' process IDs, and the markers that identify their descendants.
     private let commands: [(process: pid_t, mark: [UInt8])]
-    /// Those that were found before: the parents by which they were may have ended.
+    /// Descendants found earlier, whose parents may have exited since.
     private var found: Set<Identity> = []
 
-    /// `process` is 0 if it is not known.
+    /// `process` is 0 if the process ID is unknown.
     package init(_ commands: [(process: pid_t, mark: String)]) {
         self.commands = commands.map { ($0.process, Array($0.mark.utf8)) }
     }
 
-    /// Looks who is there, before a signal ends those by whom others are known.
+    /// Records the current descendants, before a signal terminates their parents.
     package mutating func note() { _ = descend() }
 
-    /// Ends all that is left: asks it to, and ends the hard way what has not done so soon.
+    /// Sends SIGTERM to all remaining processes, and SIGKILL after the grace period.
     package mutating func end() {
         let begun = Clock.now()
         var asked: Set<Identity> = []
-        // To look at all processes takes a while where there are many: whoever is found without goes first.
+        // Scanning all processes is slow on a busy machine, so first signal those found through their
+        // parents.
         var living = descend()
         while Clock.now() < begun + Self.patience {
             let isLate = Clock.now() >= begun + Self.grace
@@ -58,7 +59,7 @@ package struct ProcessTree {
         }
     }
 
-    /// The commands and their children's children, as far as no parent has ended.
+    /// Returns the commands and the descendants that are reachable through living parents.
     private mutating func descend() -> [Identity] {
         var (living, next) = ([Identity](), commands.map(\.process).filter { $0 > 0 })
         while let process = next.popLast() {
@@ -75,10 +76,10 @@ package struct ProcessTree {
         return living
     }
 
-    /// All that are left, among all processes.
+    /// Scans all processes and returns the living descendants.
     private mutating func look() -> [Identity] {
         let own = getpid()
-        // Whoever was there before this process is no descendant of what it started.
+        // A process that is older than this one can't descend from its commands.
         let start = Self.entry(own)?.identity.start ?? 0
         let names = (try? Files.list("/proc")) ?? []
         let entries = names.compactMap { pid_t($0) }.compactMap { $0 == own ? nil : Self.entry($0) }
@@ -107,10 +108,10 @@ package struct ProcessTree {
         return commands.contains { environment.firstRange(of: $0.mark) != nil }
     }
 
-    /// Nil if it has ended, or waits for somebody to ask how it did.
+    /// Returns nil if the process has exited or is a zombie.
     private static func entry(_ process: pid_t) -> Entry? {
-        // "7 (its (name)) S 1 7 …": state, parent and group come after the last parenthesis, and as the
-        // twentieth when it started.
+        // "7 (its (name)) S 1 7 …": state, parent and group follow the last parenthesis; the start time is
+        // the twentieth field after it.
         guard let text = contents("/proc/\(process)/stat"), let end = text.lastIndex(of: UInt8(ascii: ")"))
         else { return nil }
         let fields = String(decoding: text[(end + 1)...], as: UTF8.self).split(separator: " ")

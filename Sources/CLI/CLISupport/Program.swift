@@ -1,4 +1,4 @@
-// What every program of ours does with its command line.
+// Command-line handling shared by `parley` and `parley-lab`.
 
 package import ArgumentParser
 import Glibc
@@ -6,8 +6,8 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// A command whose arguments may hold any bytes. Any other one refuses what is no text: it would have to
-/// change that.
+/// A command whose arguments may contain arbitrary bytes. Other commands reject invalid UTF-8, which they
+/// would have to alter.
 package protocol TakesBytes {}
 
 /// A command with a log of its own, where warnings about its settings belong.
@@ -17,9 +17,9 @@ package protocol LogsWarnings {
 }
 
 package enum Program {
-    /// Runs the command that this process was started with, and ends the process. If the exit code is a
-    /// verdict, the command continues even after its output is closed. With `node`, the command
-    /// whose options are also environment variables, unknown variables are reported.
+    /// Runs the command that this process was started with, then exits. If the exit code is a verdict, the
+    /// command continues even after its output is closed. `node` is the command whose options are also
+    /// environment variables; with it, unknown variables are reported.
     package static func main(
         _ root: any ParsableCommand.Type, node: (any ParsableCommand.Type)? = nil, isVerdict: Bool = false
     ) -> Never {
@@ -35,7 +35,7 @@ package enum Program {
         exit(code)
     }
 
-    /// What this process was started with, after its name.
+    /// This process's arguments, without the program name.
     private static var arguments: [String] {
         (1..<max(1, Int(CommandLine.argc))).compactMap { place in
             CommandLine.unsafeArgv[place].map { word in
@@ -44,7 +44,7 @@ package enum Program {
         }
     }
 
-    /// Parses and runs one command line, and answers the exit code.
+    /// Parses and runs one command line, and returns the exit code.
     package static func run(
         _ root: any ParsableCommand.Type, _ arguments: [String], warnings: [String] = [],
         output: (String) -> Void, errors: (String) -> Void
@@ -54,7 +54,7 @@ package enum Program {
             let repeated = RepeatedOptions.warnings(for: arguments) {
                 CommandOption.all(of: type(of: command))
             }
-            // What comes after -- is for another program.
+            // Arguments after -- belong to another program.
             let own = arguments.prefix { $0 != "--" }
             if !(command is any TakesBytes), let word = own.first(where: { !$0.isText }) {
                 throw CommandFailure.usage("\"\(Terminal.printable(word.rawBytes))\" is not UTF-8")
@@ -78,8 +78,8 @@ package enum Program {
         }
     }
 
-    /// Help and version go to the output; anything else is one line that says what is wrong with the command
-    /// line, and exit code 2.
+    /// Prints help and the version to standard output. Any other error becomes a one-line usage message with
+    /// exit code 2.
     private static func explain(
         _ error: any Error, of root: any ParsableCommand.Type, _ arguments: [String],
         output: (String) -> Void, errors: (String) -> Void
@@ -90,7 +90,7 @@ package enum Program {
         }
         if let code = error as? ExitCode { return code.rawValue }
         var lines = root.message(for: error).split(separator: "\n").map { $0.drop { $0 == " " } }
-        if lines.isEmpty { lines = ["wrong usage"] }
+        if lines.isEmpty { lines = ["invalid usage"] }
         var message = lines.joined(separator: " ")
         let (command, unknown) = find(arguments, below: root)
         let mayBeCommand =
@@ -113,7 +113,7 @@ package enum Program {
         command.configuration.subcommands + command.configuration.groupedSubcommands.flatMap(\.subcommands)
     }
 
-    /// The command that is meant, and the word after it if that should have named one of its subcommands.
+    /// Returns the selected command, and the next argument if it should have been one of its subcommands.
     private static func find(
         _ arguments: [String], below root: any ParsableCommand.Type
     ) -> (command: any ParsableCommand.Type, unknown: String?) {

@@ -1,38 +1,38 @@
-// How far long work is, told while it goes on: to whoever waits for it at a terminal, or in a log.
+// Progress reporting for long operations, on a terminal or in a log.
 
 import Glibc
 import Platform
 package import Primitives
 import Synchronization
 
-/// Tells how far a command's work is, as soon as that takes long. If nobody waits at a terminal, it does
-/// nothing.
+/// Reports the progress of an operation once it has run for a while. Does nothing without a terminal or a
+/// log.
 package struct Progress: Sendable {
     private let interval: Instant.Span
     private let write: (@Sendable (String) -> Void)?
     private var next: Instant
-    /// From when on the rate counts.
+    /// The time from which the rate is measured.
     private var start = Clock.now()
 
-    /// In one line on standard error, which is written anew a few times a second.
+    /// Reports in a status line on standard error, which is updated a few times per second.
     package init() {
         interval = .milliseconds(250)
         next = start + .milliseconds(500)
         write = StatusLine.isWatched(.process) ? StatusLine.show : nil
     }
 
-    /// In a log, with a line now and then.
+    /// Reports in a log, with one line per `interval`.
     package init(every interval: Instant.Span, log: @escaping @Sendable (String) -> Void) {
         self.interval = interval
         next = start + interval
         write = log
     }
 
-    /// Whether it is time to tell something.
+    /// Whether the next update is due.
     package var isDue: Bool { write != nil && Clock.now() >= next }
 
-    /// Tells how much is done, in bytes if there is no unit, and for how long it goes on, as far as that is
-    /// known. The rate counts from when nothing was done.
+    /// Reports the amount done (in bytes if there is no unit) and the remaining time, if known. The rate is
+    /// measured from the last call with `done` equal to 0.
     package mutating func show(
         _ work: String, _ done: Int, of total: Int? = nil, _ unit: String? = nil, until end: Instant? = nil
     ) {
@@ -50,10 +50,10 @@ package struct Progress: Sendable {
         write(words(now - start))
     }
 
-    /// Takes the line away. A message that the program writes does so by itself.
+    /// Clears the status line. Writing a message also clears it.
     package func end() { StatusLine.clear() }
 
-    /// Makes a call that keeps this thread, and tells for how long it has, from another one.
+    /// Runs a blocking call while another thread reports the elapsed time.
     package func during<Value, Failure: Error>(
         _ work: String, of total: Instant.Span? = nil, _ call: () throws(Failure) -> Value
     ) throws(Failure) -> Value {
@@ -74,7 +74,7 @@ package struct Progress: Sendable {
         return try result.get()
     }
 
-    /// The end of a call, for which a thread waits.
+    /// Tells the reporting thread that the call has returned.
     private final class End: Sendable {
         let bell: Bell
         let hasCome = Atomic(false)
@@ -83,7 +83,7 @@ package struct Progress: Sendable {
     }
 }
 
-// MARK: - Words
+// MARK: - Formatting
 
 extension Progress {
     /// As in `exported 120,000 of 400,000 keys, 24,000/s, 12s left`.
@@ -93,7 +93,7 @@ extension Progress {
     ) -> String {
         let figure = unit == nil ? size : grouped
         var text = "\(work) \(figure(done))"
-        // Whoever writes meanwhile may add to what there is to do.
+        // Concurrent writes may push the amount done beyond the total.
         let total = total.flatMap { $0 >= done ? $0 : nil }
         if let total { text += " of \(figure(total))" }
         if let unit { text += " \(unit)" }
@@ -126,7 +126,7 @@ extension Progress {
         return text
     }
 
-    /// Bytes in a unit of which there is one, as in `9.8 MiB`.
+    /// Formats bytes in the largest unit that fits, as in `9.8 MiB`.
     private static func size(_ bytes: Int) -> String {
         var (number, unit) = (Double(bytes), 0)
         while number >= 1_024, unit < 4 { (number, unit) = (number / 1_024, unit + 1) }
@@ -136,24 +136,23 @@ extension Progress {
     }
 }
 
-// MARK: - The terminal's line
+// MARK: - Status line
 
-/// The last line of the terminal that standard error is. Blanks take away what was there, so that it needs no
-/// escape codes.
+/// The last line of the terminal on standard error. It is erased with spaces, so no escape codes are needed.
 enum StatusLine {
     private static let blanks: StaticString =
         "                                                                                "
 
-    // Used by one thread at a time: another one shows the line only while the first waits for a call. The
-    // handler of a signal uses it too, and then the process ends.
+    // Used by one thread at a time: a second thread draws the line only while the first is blocked in a call.
+    // The signal handler also uses it, just before the process exits.
     nonisolated(unsafe) private static var length = 0
 
-    /// Whether somebody can see it, on a terminal that can go back to the beginning of a line.
+    /// Whether standard error is a terminal that supports carriage returns.
     static func isWatched(_ environment: Environment) -> Bool {
         isatty(STDERR_FILENO) == 1 && environment["TERM"].map { $0 != "dumb" } ?? false
     }
 
-    /// Writes a line over the one before.
+    /// Overwrites the status line.
     @Sendable static func show(_ text: String) {
         guard isOurs else { return }
         if length == 0 { clearWhenInterrupted() }
@@ -164,7 +163,7 @@ enum StatusLine {
         _ = Glibc.write(STDERR_FILENO, bytes, bytes.count)
     }
 
-    /// Takes the line away. The handler of a signal may do so, too.
+    /// Clears the status line. Safe to call from a signal handler.
     static func clear() {
         guard length > 0, isOurs else { return }
         _ = Glibc.write(STDERR_FILENO, "\r", 1)
@@ -173,12 +172,12 @@ enum StatusLine {
         length = 0
     }
 
-    /// Takes the line away before something else is written to the terminal.
+    /// Clears the status line before other output is written to the terminal.
     static func makeRoom(for descriptor: Int32) {
         if length > 0, isatty(descriptor) == 1 { clear() }
     }
 
-    /// What of a text fits without that the terminal begins another line.
+    /// Truncates the text so that it does not wrap.
     static func fit(_ text: String, columns: Int) -> String {
         String(text.prefix(min(columns - 1, blanks.utf8CodeUnitCount)))
     }
@@ -190,20 +189,21 @@ enum StatusLine {
         return isKnown && size.columns > 0 ? Int(size.columns) : 80
     }
 
-    /// Whether the terminal is not another program's, since this one runs in the background.
+    /// Whether this process is in the terminal's foreground process group.
     private static var isOurs: Bool {
         let group = tcgetpgrp(STDERR_FILENO)
         return group < 0 || group == getpgrp()
     }
 
-    /// Ctrl-C ends the program as ever, and leaves a clean line.
+    /// Makes Ctrl-C clear the line before it terminates the program.
     private static func clearWhenInterrupted() {
         let before = signal(SIGINT) { number in
             StatusLine.clear()
             signal(number, SIG_DFL)
             raise(number)
         }
-        // A pointer that is none, and only its number tells: who started this wants it to go on.
+        // SIG_IGN is the address 1, which is only compared. If the parent process ignored SIGINT, keep
+        // ignoring it.
         if unsafeBitCast(before, to: Int.self) == 1 { signal(SIGINT, SIG_IGN) }
     }
 }

@@ -2,7 +2,7 @@ package import Glibc
 import ParleyClient
 package import Platform
 
-/// How a process ended.
+/// How a process terminated.
 package enum Ending: Equatable {
     case exited(Int32)
     case killed(signal: Int32)
@@ -14,7 +14,7 @@ package enum Ending: Equatable {
         }
     }
 
-    /// As a shell tells it in `$?`: 128 and the signal for a process that was killed.
+    /// The exit code as a shell reports it in `$?`: 128 plus the signal number for a killed process.
     package var shellCode: Int32 {
         switch self {
         case .exited(let code): code
@@ -22,8 +22,8 @@ package enum Ending: Equatable {
         }
     }
 
-    /// How a process that this one started has ended; nil while it runs, unless this waits for its end. Told
-    /// once.
+    /// Reaps a child process and returns its termination status, once. Returns nil while it runs, unless
+    /// `waits` is set.
     package static func look(at process: pid_t, waits: Bool = false) -> Ending? {
         var status: Int32 = 0
         var found = waitpid(process, &status, waits ? 0 : WNOHANG)
@@ -34,11 +34,10 @@ package enum Ending: Equatable {
     }
 }
 
-/// Starting processes (`posix_spawn`), with no signal blocked.
+/// Starts processes with `posix_spawn`, with no signal blocked.
 package enum Spawn {
-    /// Starts a program. A name without a slash is looked up in `PATH` if `searchesPath`. In a process group
-    /// of its own a terminal's Ctrl-C does not reach it. Before it runs, `connect` is done to its
-    /// descriptors.
+    /// Starts a program. A name without a slash is looked up in `PATH` if `searchesPath` is set. With its own
+    /// process group, Ctrl-C on the terminal does not reach it. `connect` sets up its file descriptors.
     package static func start(
         _ program: String, _ words: [String], environment: [String], searchesPath: Bool = false,
         hasOwnGroup: Bool = true, connect: (inout posix_spawn_file_actions_t) -> Void = { _ in }
@@ -53,7 +52,7 @@ package enum Spawn {
         var none = sigset_t()
         sigemptyset(&none)
         posix_spawnattr_setsigmask(&attributes, &none)
-        // A broken pipe ends programs that do not expect to ignore it.
+        // Restore the default SIGPIPE action, which most programs expect.
         var broken = sigset_t()
         sigemptyset(&broken)
         sigaddset(&broken, SIGPIPE)
@@ -74,8 +73,8 @@ package enum Spawn {
         return child
     }
 
-    /// This program's file, by its own name so that the children bear it in `ps`; the link to it if the file
-    /// was replaced since.
+    /// Returns the path of this executable, so that children show its name in `ps`; `/proc/self/exe` if the
+    /// file has been replaced.
     package static func ownProgram() -> String {
         let link = "/proc/self/exe"
         var path = [CChar](repeating: 0, count: 4096)
@@ -98,8 +97,8 @@ package struct Pipe: ~Copyable {
     package let reading: Descriptor
     package let writing: Descriptor
 
-    /// Makes a pipe. Where several threads start processes, pipes are made and processes are started under
-    /// one lock: between the calls here a child would get the ends.
+    /// Creates a pipe. If several threads start processes, they must create pipes and spawn under one lock: a
+    /// child spawned before `FD_CLOEXEC` is set would inherit both ends.
     package static func make() throws(SystemError) -> Pipe {
         var numbers: [Int32] = [-1, -1]
         try attempt("pipe") { pipe(&numbers) }
@@ -108,9 +107,9 @@ package struct Pipe: ~Copyable {
         return made
     }
 
-    /// Closes the end to write to; who calls owns the other one, by its number.
+    /// Closes the write end and returns the read end, which the caller then owns.
     package consuming func keepReading() -> Int32 { reading.release() }
 
-    /// Closes the end to read from; who calls owns the other one, by its number.
+    /// Closes the read end and returns the write end, which the caller then owns.
     package consuming func keepWriting() -> Int32 { writing.release() }
 }

@@ -1,13 +1,13 @@
-// Standard output and error without buffers that could be lost, and without Foundation.
+// Unbuffered standard output and error, without Foundation.
 
 import Glibc
 import ParleyClient
 package import Platform
 
 package enum Terminal {
-    /// Whether the program goes on when nobody reads its output any more, since its exit code tells what it
-    /// found.
-    // Set before there are other threads.
+    /// Whether the program continues after its standard output is closed, because its exit code is the
+    /// result.
+    // Set before any other thread starts.
     nonisolated(unsafe) static var outlivesReaders = false
 
     /// Writes all of the text, as ``write(_:to:)-([UInt8],_)`` does.
@@ -15,15 +15,15 @@ package enum Terminal {
         write(text.rawBytes, to: descriptor)
     }
 
-    /// Writes all of the bytes. If standard output does not take them the program ends, since whoever reads
-    /// it would take a part for the whole: with an error, or quietly if nobody reads any more.
+    /// Writes all of the bytes. A failed write to standard output exits the program, so that truncated output
+    /// is not mistaken for complete: with an error, or silently if the reader has closed the pipe.
     package static func write(_ bytes: [UInt8], to descriptor: Int32 = STDOUT_FILENO) {
         do throws(SystemError) {
             try writeAll(bytes, to: descriptor)
         } catch {
             guard descriptor == STDOUT_FILENO else { return }
             StatusLine.clear()
-            // Threads may still be at work, and nothing is held back that would have to be written.
+            // Use `_exit`: other threads may still be running, and no output is buffered.
             guard error.code != EPIPE else {
                 if outlivesReaders { return }
                 _exit(ExitStatus.success.rawValue)
@@ -34,8 +34,8 @@ package enum Terminal {
         }
     }
 
-    /// Writes to standard output for a program that holds something, which it has to see to before it ends;
-    /// false if nobody reads any more.
+    /// Writes to standard output without exiting on failure, for callers that must release something first.
+    /// Returns false if the reader has closed the pipe.
     @discardableResult
     package static func offer(_ bytes: [UInt8]) throws(CommandFailure) -> Bool {
         do throws(SystemError) {
@@ -47,10 +47,10 @@ package enum Terminal {
         }
     }
 
-    /// Writes a line of news to standard output, without which the program goes on.
+    /// Writes a status line to standard output, ignoring errors.
     package static func tell(_ text: String) { try? writeAll((text + "\n").rawBytes, to: STDOUT_FILENO) }
 
-    /// Writes all of the bytes, however slowly they are taken.
+    /// Writes all of the bytes, blocking for as long as necessary.
     package static func writeAll(_ bytes: [UInt8], to descriptor: Int32) throws(SystemError) {
         StatusLine.makeRoom(for: descriptor)
         var rest = bytes[...]
@@ -59,7 +59,7 @@ package enum Terminal {
             if count >= 0 {
                 rest.removeFirst(count)
             } else if errno == EAGAIN {
-                // Whoever started this program may have made it so that nothing waits.
+                // The parent process may have made the descriptor non-blocking.
                 var wait = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
                 poll(&wait, 1, -1)
             } else if errno != EINTR {
@@ -71,10 +71,10 @@ package enum Terminal {
     /// Writes a line to standard output.
     package static func line(_ text: String = "") { write(text + "\n", to: STDOUT_FILENO) }
 
-    /// Whether a person reads standard output.
+    /// Whether standard output is a terminal.
     package static var isInteractive: Bool { isatty(STDOUT_FILENO) == 1 }
 
-    /// A line that nobody is to see: from a terminal, which does not show it, or from standard input.
+    /// Reads a password from the terminal without echo, or from standard input.
     package static func readSecret(_ prompt: String) throws(CommandFailure) -> Password {
         var settings = termios()
         let isTyped = tcgetattr(STDIN_FILENO, &settings) == 0
@@ -102,7 +102,7 @@ package enum Terminal {
         return try Password(line: line)
     }
 
-    /// All of a descriptor, to its end, up to `limit` bytes; nil if there is more.
+    /// Reads a descriptor to its end. Returns nil if there are more than `limit` bytes.
     package static func readAll(_ descriptor: Int32, limit: Int) throws(SystemError) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 65536)
@@ -114,7 +114,7 @@ package enum Terminal {
         }
     }
 
-    /// Columns of text, two spaces apart, each as wide as its widest cell.
+    /// Formats rows as columns, two spaces apart, each as wide as its widest cell.
     package static func table(_ rows: [[String]]) -> String {
         var widths: [Int] = []
         for row in rows {
@@ -135,8 +135,7 @@ package enum Terminal {
         return text
     }
 
-    /// Bytes as text for a terminal: control characters and what is not UTF-8 appear as escapes, so that a
-    /// value can not command the terminal.
+    /// Escapes control characters and invalid UTF-8, so that a value can't inject terminal escape sequences.
     package static func printable(_ bytes: [UInt8]) -> String {
         guard let text = String(validating: bytes, as: UTF8.self), text.isText else {
             return bytes.map { byte in

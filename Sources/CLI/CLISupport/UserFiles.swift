@@ -1,20 +1,20 @@
-// Files that are named on the command line, whose names are bytes like anything else there.
+// Files named on the command line. Like all arguments, their paths may contain arbitrary bytes.
 
 import Glibc
 import ParleyClient
 package import Platform
 
-/// A text as the system takes it.
+/// Returns the string's raw bytes with a terminating NUL.
 func cString(_ text: String) -> [CChar] { text.rawBytes.map(CChar.init(bitPattern:)) + [0] }
 
-/// Opens a file to read it.
+/// Opens a file for reading.
 package func openInput(_ path: String) throws(SystemError) -> Descriptor {
     Descriptor(owning: try attempt("open") { open(cString(path), O_RDONLY | O_CLOEXEC) })
 }
 
-/// A file that nobody but its owner can read.
+/// A file that only its owner can read.
 package enum PrivateFile {
-    /// Writes the file anew: it never is there with other rights, nor in part.
+    /// Replaces the file atomically: it is never visible incomplete or with wider permissions.
     package static func write(_ text: String, to path: String) throws(SystemError) {
         let part = path + ".part"
         unlink(cString(part))
@@ -27,18 +27,19 @@ package enum PrivateFile {
     }
 }
 
-/// A file that gets its name when it is whole, so that nobody takes a part for it. What is no file, as a pipe
-/// or a device, is written as it comes. It holds stored data, so other users cannot read it.
+/// A file that is written under a temporary name and renamed when complete. Pipes and devices are written
+/// directly. It holds stored data, so other users cannot read it.
 package struct OutputFile: ~Copyable {
     private let path: String
     private let descriptor: Descriptor
-    /// Its name until it is whole; nil if it has no other.
+    /// The temporary path; nil if the output is written directly.
     private var part: String?
 
-    /// The disk gets that much at a time: a node on the same one should not have to wait behind all of it.
+    /// Data is flushed in chunks of this size, so that a node on the same disk does not wait for one large
+    /// flush.
     private static var pushBytes: Int { 512 << 10 }
 
-    /// `-` is standard output. A symbolic link stays, and its target is written.
+    /// `-` is standard output. A symbolic link is kept, and its target is written.
     package init(_ path: String) throws(SystemError) {
         var status = stat()
         let isStandardOutput = Self.isStandardOutput(path)
@@ -92,7 +93,7 @@ package struct OutputFile: ~Copyable {
         return path
     }
 
-    /// Ends with a slash.
+    /// Returns the parent directory, with a trailing slash.
     private static func directory(of path: String) -> String {
         path.lastIndex(of: "/").map { String(path[...$0]) } ?? "./"
     }
@@ -107,7 +108,7 @@ package struct OutputFile: ~Copyable {
         }
     }
 
-    /// Everything was written: it is there when this returns, also after a loss of power.
+    /// Completes the file. It is durable when this returns.
     package mutating func finish() throws(SystemError) {
         let number = descriptor.number
         guard let part else {

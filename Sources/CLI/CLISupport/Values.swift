@@ -1,4 +1,4 @@
-// Values on the command line and in the environment: lengths of time, sizes, and where a setting comes from.
+// Parses durations, sizes and other settings from the command line and the environment.
 
 package import ArgumentParser
 import Glibc
@@ -18,14 +18,14 @@ package struct TimeSpan: ExpressibleByArgument, Equatable {
         self.span = span
     }
 
-    /// The shortest exact form.
+    /// The value in whole seconds if that is exact, otherwise in milliseconds.
     package var defaultValueDescription: String {
         let milliseconds = span.milliseconds
         return milliseconds % 1000 == 0 ? "\(milliseconds / 1000)s" : "\(milliseconds)ms"
     }
 }
 
-/// A length of time in its two largest units.
+/// Formats a duration in its two largest units.
 package func readable(_ milliseconds: Double) -> String {
     if milliseconds < 1_000 { return "\((milliseconds * 10).rounded() / 10) ms" }
     let seconds = Int(min(milliseconds / 1_000, 1e12))
@@ -48,7 +48,7 @@ package struct ByteSize: ExpressibleByArgument, Equatable {
         self.bytes = bytes
     }
 
-    /// The form with the largest unit that leaves a whole number.
+    /// The value in the largest unit that gives a whole number.
     package var defaultValueDescription: String {
         for (suffix, shift) in [("GiB", 30), ("MiB", 20), ("KiB", 10)]
         where bytes > 0 && bytes % (1 << shift) == 0 {
@@ -58,7 +58,7 @@ package struct ByteSize: ExpressibleByArgument, Equatable {
     }
 }
 
-/// Environment variables, or what a test puts in their place.
+/// Environment variables, or a test's substitute for them.
 package struct Environment: Sendable {
     private let lookUp: @Sendable (String) -> String?
 
@@ -68,21 +68,21 @@ package struct Environment: Sendable {
     /// The variables of this process.
     package static let process = Environment { name in getenv(name).map { String(cString: $0) } }
 
-    /// A variable that is set and not empty.
+    /// The variable's value; nil if it is unset or empty.
     package subscript(name: String) -> String? {
         lookUp(name).flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    /// A variable as it is set, even if it is empty.
+    /// Returns the variable's value, even if it is empty.
     package func verbatim(_ name: String) -> String? { lookUp(name) }
 
-    /// The same without some variables.
+    /// Returns this environment without the given variables.
     package func without(_ names: String...) -> Environment {
         Environment { [lookUp] name in names.contains(name) ? nil : lookUp(name) }
     }
 
-    /// The flag's value if it was given, else the variable's, else nil. A variable that makes no sense is a
-    /// usage error that names it.
+    /// Returns the flag's value, or else the variable's, or else nil. An invalid variable is a usage error
+    /// that names it.
     package func value<Value: ExpressibleByArgument>(
         _ flag: Value?, _ name: String
     ) throws(CommandFailure) -> Value? {
@@ -113,11 +113,11 @@ package struct Environment: Sendable {
     private static func invalid(_ name: String, _ text: String, expected: String?) -> CommandFailure {
         .usage(
             "the value \"\(Terminal.printable(Array(text.utf8)))\" of the environment variable \(name) "
-                + "makes no sense" + (expected.map { "; expected \($0)" } ?? ""))
+                + "is invalid" + (expected.map { "; expected \($0)" } ?? ""))
     }
 
-    /// The nodes that a flag names, or else the environment, or one on this machine; with the token that a
-    /// file or the environment holds.
+    /// Returns the endpoints from the flag, the environment or the local default, with the token from a file
+    /// or the environment.
     package func endpoints(_ flag: String?, tokenFile: String? = nil) throws(CommandFailure) -> [Endpoint] {
         let text = try value(flag, "PARLEY_ENDPOINTS") ?? "http://127.0.0.1:7071"
         switch Endpoint.list(text) {

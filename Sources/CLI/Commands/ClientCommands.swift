@@ -1,7 +1,7 @@
 package import ArgumentParser
 import Bench
 
-/// Every command that is no node, as `parley --help` groups them.
+/// The client commands, in the groups of `parley --help`.
 package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Keys and values",
@@ -18,7 +18,7 @@ package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Work", subcommands: [WorkerVerb.self, TaskVerb.self, ScheduleVerb.self]),
     CommandGroup(
-        name: "Order of events", subcommands: [ClockVerb.self]),
+        name: "Clocks", subcommands: [ClockVerb.self]),
     CommandGroup(
         name: "Cluster",
         subcommands: [
@@ -27,19 +27,19 @@ package let clientCommands: [CommandGroup] = [
             SpecVerb.self, TransitionsVerb.self,
         ]),
     CommandGroup(
-        name: "Who may do what",
+        name: "Access control",
         subcommands: [
             LoginVerb.self, LogoutVerb.self, AuthVerb.self, UserVerb.self, RoleVerb.self, TokenVerb.self,
             LimitVerb.self, QuotaVerb.self, AuditVerb.self,
         ]),
     CommandGroup(
-        name: "Messages and news",
+        name: "Messages and events",
         subcommands: [
             SendVerb.self, SentVerb.self, InboxVerb.self, ParticipantCommands.self,
             BroadcastVerb.self, EventsVerb.self,
         ]),
     CommandGroup(
-        name: "Measuring and trying",
+        name: "Testing and benchmarking",
         subcommands: [
             FaultVerb.self, DrillCommand.self, benchCommand, CheckCommand.self, SimulateCommand.self,
             ExploreCommand.self,

@@ -5,18 +5,18 @@ import ParleyClient
 import Primitives
 import Synchronization
 
-/// What every command that talks to a cluster takes.
+/// The options of every command that connects to a cluster.
 package struct ClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The nodes to ask, in this order, until one can. Environment: "
-                + "PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)",
+            "The nodes to try, in order. Environment: PARLEY_ENDPOINTS. (default: "
+                + "http://127.0.0.1:7071)",
             valueName: "url,…"))
     var endpoints: String?
 
     @Option(
         help: ArgumentHelp(
-            "How long to wait in all. Environment: PARLEY_TIMEOUT. (default: 5s)", valueName: "time"))
+            "The total timeout. Environment: PARLEY_TIMEOUT. (default: 5s)", valueName: "time"))
     var timeout: TimeSpan?
 
     @OptionGroup var encryption: TLSOptions
@@ -27,12 +27,12 @@ package struct ClientOptions: ParsableArguments {
                 + "PARLEY_TOKEN_FILE, or PARLEY_AUTH_TOKEN with the token itself.", valueName: "file"))
     var tokenFile: String?
 
-    @Flag(help: "Print the node's answer as JSON.")
+    @Flag(help: "Print the node's response as JSON.")
     var json = false
 
     package init() {}
 
-    /// Warns of credentials that contradict each other.
+    /// Warns about conflicting credentials.
     package func validate() {
         guard tokenFile == nil, let conflict = Environment.process.credentialConflict,
             !Self.hasWarned.exchange(true, ordering: .relaxed)
@@ -43,19 +43,19 @@ package struct ClientOptions: ParsableArguments {
     /// The argument parser may validate the same options more than once.
     private static let hasWarned = Atomic(false)
 
-    /// A client as the options and the environment say, whose calls may take longer by what they wait for
-    /// others.
+    /// Creates a client from the options and the environment. `waiting` extends its timeout, for blocking
+    /// requests.
     func client(
         _ environment: Environment = .process, waiting: Instant.Span = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
         let nodes = try environment.endpoints(endpoints, tokenFile: tokenFile)
         let limit = try environment.value(timeout, "PARLEY_TIMEOUT")?.span ?? .seconds(5)
-        guard limit > .zero else { throw .usage("--timeout must be more than nothing") }
+        guard limit > .zero else { throw .usage("--timeout must be greater than zero") }
         return ClusterClient(endpoints: nodes, timeout: limit + waiting, carrier: CurlTransport())
     }
 }
 
-/// Runs a client's call and turns its error into the program's.
+/// Runs `body` and converts its `ClientError` to a `CommandFailure`.
 func calling<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFailure) -> Result {
     do throws(ClientError) {
         return try body()
@@ -64,16 +64,16 @@ func calling<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFai
     }
 }
 
-/// A key as the command line gives it.
+/// Returns the bytes of a key argument, which must not be empty.
 func keyBytes(_ text: String) throws(CommandFailure) -> [UInt8] {
     guard !text.isEmpty else { throw .usage("the key is empty") }
     return text.rawBytes
 }
 
-/// Prints an answer's body with exactly one line feed at its end.
+/// Prints a response body with exactly one trailing line feed.
 func printAnswer(_ body: [UInt8]) { Terminal.write(withLineEnd(body)) }
 
-/// Bytes with exactly one line feed at their end.
+/// Returns the bytes with exactly one trailing line feed.
 func withLineEnd(_ bytes: [UInt8]) -> [UInt8] {
     var line = bytes
     while line.last == 10 { line.removeLast() }

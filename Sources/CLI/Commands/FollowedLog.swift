@@ -1,4 +1,4 @@
-// What a node writes down line by line, as a client reads it and goes on with what comes.
+// Reads and follows a node's line-oriented logs.
 
 import CLISupport
 import Glibc
@@ -6,8 +6,8 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Prints the lines that a call gives, after one of them if `after` names it, and goes on with those that
-/// come if `follows` says so. `line` makes text of one; it is given the line's members, ready for a terminal.
+/// Prints the records that a request returns, starting after the ID `after`, and keeps polling if `follows`
+/// is set. `line` formats a record, given a function that returns its escaped fields.
 func readLog(
     _ call: Call, after: String?, most: Int, follows: Bool, _ connection: ClientOptions,
     line: ((String) -> String) -> String
@@ -16,7 +16,7 @@ func readLog(
     var poller = try LongPoller(connection)
     var (last, left) = (after, most)
     while left > 0 {
-        // What there is; then, if that is nothing, what comes next.
+        // Fetch the existing records; if there are none, wait for the next one.
         var found: [JSONValue] = []
         for (most, wait) in [(min(left, 500), "0s"), (1, LongPoller.waitParameter)] where found.isEmpty {
             guard wait == "0s" || follows else { return }
@@ -39,11 +39,11 @@ func readLog(
     }
 }
 
-/// Prints a line that a node has written down.
+/// Prints one log record.
 func show(_ record: JSONValue, _ connection: ClientOptions, _ line: ((String) -> String) -> String) {
     if connection.json { return Terminal.write(record.serialized(pretty: false) + [10]) }
     guard record["missed"] == nil else {
-        let text = "(some were missed: the node has forgotten them, or is a new process)\n"
+        let text = "(some records were missed: the node has discarded them or has restarted)\n"
         return Terminal.write(text, to: STDOUT_FILENO)
     }
     let table = Table(noun: "", columns: [])

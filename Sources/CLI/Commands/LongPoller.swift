@@ -4,11 +4,11 @@ import ParleyClient
 import Primitives
 
 /// Repeats long polls for a command that runs until it is stopped. Each poll goes to one node and may take
-/// its full time there; after a failure the next node is asked.
+/// its full time there; after a failure the next node is tried.
 struct LongPoller {
     /// How long a node holds one poll. A node that stays silent for `--timeout` beyond that has failed.
     static let wait = Instant.Span.seconds(5)
-    /// The same as a query parameter.
+    /// ``wait`` as a query parameter.
     static let waitParameter = "\(wait.milliseconds)ms"
 
     private let transport = CurlTransport()

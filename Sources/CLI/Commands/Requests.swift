@@ -1,4 +1,4 @@
-// What those commands have in common that make one request and show the answer.
+// Helpers for commands that send one request and print the response.
 
 import ArgumentParser
 import CLISupport
@@ -7,22 +7,22 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Which part of a list is shown.
+/// The pagination options of a list.
 struct PageOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("So many at most.", valueName: "number")) var limit: Int?
-    @Option(help: ArgumentHelp("Go on from where a list ended.", valueName: "cursor")) var cursor: String?
+    @Option(help: ArgumentHelp("The maximum number of items.", valueName: "number")) var limit: Int?
+    @Option(help: ArgumentHelp("Continue a list from this cursor.", valueName: "cursor")) var cursor: String?
 
     var query: [(name: String, value: String?)] {
         given(("limit", limit.map { "\($0)" }), ("cursor", cursor))
     }
 }
 
-/// The texts that were given, as a query.
+/// Returns the non-nil values as query parameters.
 func given(_ texts: (String, String?)...) -> [(name: String, value: String?)] {
     texts.compactMap { name, text in text.map { (name, $0) } }
 }
 
-/// The lengths of time that were given, as a query.
+/// Returns the non-nil durations as query parameters.
 func pairs(_ spans: (String, TimeSpan?)...) -> [(name: String, value: String?)] {
     spans.compactMap { name, span in span.map { (name, "\($0.span.milliseconds)ms") } }
 }
@@ -36,15 +36,14 @@ func input(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UIn
     throw CommandFailure(.failure, "standard input holds more than \(limit) bytes")
 }
 
-/// Likewise, for JSON: as editors save it, with a byte order mark before it.
+/// Like ``readArgument(_:limit:)``, for JSON: removes a leading byte order mark.
 func document(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UInt8] {
     try withoutMark(try input(text, limit: limit), text == "-" ? "standard input" : "the argument")
 }
 
-/// The beginning of a text without the byte order mark that some programs write. UTF-16, as others write, is
-/// refused by its name.
+/// Removes a leading UTF-8 byte order mark. Rejects UTF-16 with an error that names the encoding.
 func withoutMark(_ bytes: [UInt8], _ source: String) throws(CommandFailure) -> [UInt8] {
-    // Every text that is meant here begins with a character of ASCII.
+    // Every valid input starts with an ASCII character.
     let isWide =
         bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) || bytes.prefix(2).contains(0)
     guard !isWide else { throw CommandFailure(.failure, "\(source) is UTF-16: save it as UTF-8") }
@@ -52,7 +51,7 @@ func withoutMark(_ bytes: [UInt8], _ source: String) throws(CommandFailure) -> [
 }
 
 extension Call {
-    /// A call with a JSON body.
+    /// Creates a request with a JSON body.
     static func json(
         _ method: String, _ path: String, query: [(name: String, value: String?)] = [], _ json: [UInt8]
     ) -> Call {
@@ -60,7 +59,7 @@ extension Call {
     }
 }
 
-/// Makes a call and prints the node's answer.
+/// Sends a request and prints the response.
 func show(
     _ call: Call, _ connection: ClientOptions, waiting: Instant.Span = .zero
 ) throws(CommandFailure) {

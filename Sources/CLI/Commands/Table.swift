@@ -1,5 +1,5 @@
-// Lists as tables for people. Programs get the node's answer, as they always did: with --json, and wherever
-// no terminal is.
+// Prints lists as tables on a terminal. With --json or without a terminal, the node's response is printed
+// instead.
 
 import ArgumentParser
 import CLISupport
@@ -8,30 +8,30 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// How a list is shown.
+/// The output options of a list.
 struct TableOptions: ParsableArguments {
-    @Flag(help: "Print a table also if no terminal shows it: else that is JSON.") var table = false
+    @Flag(help: "Print a table even if standard output is not a terminal.") var table = false
 }
 
-/// What is shown of the items of a list.
+/// The table layout of a list.
 struct Table {
-    /// What one of them is called.
+    /// The singular name of an item.
     let noun: String
-    /// A title for each column, and where its cells stand: `holder.owner` is a member of a member.
+    /// Each column's title and JSON path; `holder.owner` is a nested field.
     let columns: [(title: String, path: String)]
-    /// The member by which they are counted.
+    /// The field by which the summary line groups the items.
     var state = "state"
-    /// What that is called if it is true or false.
+    /// The labels for boolean values.
     var words = (yes: "yes", no: "no")
-    /// The member that holds the items.
+    /// The field that holds the items.
     var items = "items"
-    /// Whether the list comes in parts.
+    /// Whether the list is paginated.
     var hasPages = true
 
-    /// So many are shown: all are counted.
+    /// The maximum number of rows shown; the summary counts all items.
     private static let most = 1_000
 
-    /// Prints all items, or those that `page` asks for.
+    /// Prints all items, or the page that `page` selects.
     func print(
         _ call: Call, _ page: PageOptions?, _ connection: ClientOptions, waiting: Instant.Span = .zero
     ) throws(CommandFailure) {
@@ -57,15 +57,15 @@ struct Table {
             cursor = json.text("next")
         } while cursor != nil && page?.limit == nil
         var text = total > 0 ? Terminal.table(rows) : ""
-        if total > Self.most { text += "… and \(total - Self.most) more: --json tells all\n" }
+        if total > Self.most { text += "… and \(total - Self.most) more: use --json to see all\n" }
         text += total == 0 ? "no \(noun)s" : "\(total) \(noun)\(total == 1 ? "" : "s")"
         let parts = counts.map { "\($0.count) \($0.state)" }
         if !parts.isEmpty { text += ": " + parts.joined(separator: ", ") }
-        if let cursor { text += "; the next ones: --cursor \(cursor)" }
+        if let cursor { text += "; next page: --cursor \(cursor)" }
         Terminal.write(text + "\n", to: STDOUT_FILENO)
     }
 
-    /// One cell, on one line and without anything that could command a terminal.
+    /// Formats one cell as a single line, with control characters escaped.
     func cell(_ item: JSONValue, _ path: String) -> String {
         let names = path.split(separator: ".").map(String.init)
         let parent = names.dropLast().reduce(Optional(item)) { value, name in value?[name] }
@@ -88,7 +88,7 @@ struct Table {
     }
 }
 
-/// Makes a call that answers a list, and prints it as a table or as it came.
+/// Sends a list request, and prints the response as a table or as JSON.
 func list(
     _ call: Call, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
     page: PageOptions? = nil, waiting: Instant.Span = .zero

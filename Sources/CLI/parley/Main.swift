@@ -18,16 +18,16 @@ struct Parley: ParsableCommand {
               parley serve --name n1 --listen 10.0.0.1:7071 --data-dir /data \\
                 --cluster n1=http://10.0.0.1:7071,n2=http://10.0.0.2:7071
 
-            Talk to it, here or with curl:
+            Use it from this command line or with curl:
               parley put config/db host=db1
               curl http://127.0.0.1:7071/kv/config/db
 
             Exit codes:
-              0  done
+              0  success
               1  failure
-              2  wrong usage
+              2  invalid usage
               3  not found
-              4  the condition of a write does not hold
+              4  a write's precondition failed
               5  the cluster is unavailable, or the outcome of a write or a check is unknown
             The exit code of a command run by lock, elect, semaphore or worker --once is passed on.
             """,

@@ -1,23 +1,24 @@
-// What the client asks of the cluster, what it hears, and how it gets there, without saying by what library.
+// Requests, responses and the transport protocol, independent of any HTTP library.
 
 public import Primitives
 
-/// One request, addressed to no node in particular.
+/// An HTTP request that can be sent to any node.
 public struct Call: Sendable {
-    /// The method's name, as in `PUT`.
+    /// The HTTP method, such as `PUT`.
     public var method: String
     /// The path, percent-encoded, beginning with a slash.
     public var path: String
-    /// The query, as pairs not yet encoded; a nil value stands for a name alone.
+    /// The query parameters, not yet percent-encoded. A nil value gives a parameter without `=`.
     public var query: [(name: String, value: String?)]
-    /// Further header fields.
+    /// Additional header fields.
     public var fields: [(name: String, value: String)]
     /// The body; nil for none.
     public var body: [UInt8]?
-    /// Whether a write may be sent again when nobody knows what became of it: it does the same once or twice.
+    /// Whether a write may be retried after an unknown outcome, because applying it twice has the same effect
+    /// as once.
     public var mayRepeat = false
 
-    /// Makes a call.
+    /// Creates a request.
     public init(
         _ method: String, _ path: String, query: [(name: String, value: String?)] = [],
         fields: [(name: String, value: String)] = [], body: [UInt8]? = nil
@@ -29,10 +30,10 @@ public struct Call: Sendable {
         self.body = body
     }
 
-    /// Whether it changes something.
+    /// Whether the method is neither `GET` nor `HEAD`.
     public var isWrite: Bool { method != "GET" && method != "HEAD" }
 
-    /// Path and query as they stand in a URL.
+    /// The request target: the path and the encoded query.
     public var target: String {
         var text = path
         for (place, pair) in query.enumerated() {
@@ -43,8 +44,8 @@ public struct Call: Sendable {
         return text
     }
 
-    /// The path of a key. Slashes stay; the segments `.` and `..` are encoded, because HTTP clients and
-    /// proxies would remove them.
+    /// Returns the path of a key. Slashes are kept; the segments `.` and `..` are encoded, because HTTP
+    /// clients and proxies would remove them.
     public static func keyPath(_ key: [UInt8]) -> String {
         var segments: [String] = []
         for segment in key.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false) {
@@ -58,7 +59,7 @@ public struct Call: Sendable {
     }
 }
 
-/// What a node answered.
+/// A node's HTTP response.
 public struct Answer: Sendable {
     /// The status code.
     public var status: Int
@@ -66,10 +67,10 @@ public struct Answer: Sendable {
     public var fields: [(name: String, value: String)]
     /// The body.
     public var body: [UInt8]
-    /// Who answered.
+    /// The endpoint that responded.
     public var endpoint: Endpoint
 
-    /// Makes an answer.
+    /// Creates a response.
     public init(status: Int, fields: [(name: String, value: String)], body: [UInt8], endpoint: Endpoint) {
         self.status = status
         self.fields = fields
@@ -77,33 +78,34 @@ public struct Answer: Sendable {
         self.endpoint = endpoint
     }
 
-    /// The first field with this name, which must be in lower case.
+    /// Returns the first header with this name, which must be in lower case.
     public func field(_ name: String) -> String? { fields.first { $0.name == name }?.value }
 
-    /// A field that holds a number, with or without quotation marks around it, as an `ETag` has.
+    /// Returns a header's value as an integer, ignoring quotation marks such as those of an `ETag`.
     public func number(_ name: String) -> UInt64? {
         field(name).flatMap { UInt64($0.filter { $0 != "\"" }) }
     }
 }
 
-/// What became of one attempt to make a call at one endpoint.
+/// The result of sending a request once to one endpoint.
 public enum Attempt: Sendable {
-    /// There was a whole answer.
+    /// A complete response was received.
     case answered(Answer)
-    /// There was none. `mayHaveArrived` is false only if the request can not have reached the node.
+    /// No complete response was received. `mayHaveArrived` is false only if the request can't have reached
+    /// the node.
     case failed(reason: String, mayHaveArrived: Bool)
 }
 
-/// Carries one call to one endpoint. It follows no redirect and repeats nothing.
+/// Sends one request to one endpoint, without following redirects or retrying.
 public protocol Transport {
-    /// Makes the call and waits for its answer, no longer than `timeout`; for the connection to be made no
-    /// longer than `connectTimeout`.
+    /// Sends the request and waits up to `timeout` for the response, and up to `connectTimeout` for the
+    /// connection.
     mutating func perform(
         _ call: Call, at endpoint: Endpoint, timeout: Instant.Span, connectTimeout: Instant.Span
     ) -> Attempt
 }
 
-/// All bytes but the unreserved characters (RFC 3986, section 2.3) as `%XX`.
+/// Encodes all bytes except the unreserved characters (RFC 3986, section 2.3) as `%XX`.
 public func percentEncoded(_ bytes: [UInt8]) -> String {
     let digits = Array("0123456789ABCDEF".utf8)
     var text: [UInt8] = []

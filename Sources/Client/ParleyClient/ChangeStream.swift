@@ -2,16 +2,16 @@ import Curl
 public import JSON
 public import Primitives
 
-/// Follows changes, over as many connections and nodes as it takes: when a stream breaks, the next endpoint
-/// goes on behind the last revision that was told completely. Belongs to one thread.
+/// Follows changes across connections and nodes: when a stream breaks, it resumes at the next endpoint after
+/// the last complete revision. Not thread-safe.
 ///
-/// If a connection breaks between two lines of one revision, the lines of that revision come again.
+/// If a connection breaks between two lines of one revision, all lines of that revision are delivered again.
 public final class ChangeStream {
-    /// One line of a stream, as it came.
+    /// One line of a stream.
     public struct Line: Sendable {
-        /// The line without its end.
+        /// The raw line, without its line feed.
         public let bytes: [UInt8]
-        /// What it says.
+        /// The parsed line.
         public let json: JSONValue
     }
 
@@ -23,7 +23,7 @@ public final class ChangeStream {
         case failed(String)
         /// The node rejected the request, or ended the stream with an error.
         case rejected(Problem)
-        /// The caller has enough.
+        /// The caller has stopped the stream.
         case enough
     }
 
@@ -31,13 +31,14 @@ public final class ChangeStream {
     private let endpoints: [Endpoint]
     private let timeout: Instant.Span
     private let call: Call
-    /// Whether it tells states, of which the present one is always the first.
+    /// Whether the stream reports a lock's states, always starting with the current one.
     private let isOfStates: Bool
-    /// The first revision that was not told; nil while the stream has to begin with the present items.
+    /// The first revision not yet delivered; nil while the stream must start with a snapshot.
     private var next: UInt64?
     /// The `wait` of the next request. A node that has not ended its response `timeout` later has failed.
     private var part = ChangeStream.shortPart
-    /// Whether the caller has reached the cluster already, so that not even the first connection is given up.
+    /// Whether the caller has already reached the cluster, so that even the first connection is retried
+    /// indefinitely.
     package var isEstablished = false
 
     private static let shortPart = Instant.Span.seconds(5)
@@ -45,8 +46,8 @@ public final class ChangeStream {
     private static let longestPart = Instant.Span.seconds(300)
     private static let lineLimit = 64 << 20
 
-    /// Follows what `query`, as of `GET /watch`, selects; from `revision` on, or without one from the present
-    /// items on. `timeout` is how long all endpoints may fail before the stream is given up.
+    /// Watches the keys that `query` selects, as in `GET /watch`. Starts at `revision`, or with the current
+    /// items if it is nil. The stream fails after all endpoints have failed for `timeout`.
     public init(
         _ query: [(name: String, value: String?)], from revision: UInt64?, endpoints: [Endpoint],
         timeout: Instant.Span
@@ -60,8 +61,8 @@ public final class ChangeStream {
         isOfStates = false
     }
 
-    /// Follows how a lock or an election stands. When a stream breaks, the next one begins with the state as
-    /// it is then: a state may come twice, others may be left out, and the latest always comes.
+    /// Watches the state of a lock or an election. After a reconnection the stream starts with the current
+    /// state, so states may be repeated or skipped, but the latest is always delivered.
     public init(
         statesOf kind: SeatKind, _ name: String, endpoints: [Endpoint], timeout: Instant.Span
     ) {
@@ -73,13 +74,14 @@ public final class ChangeStream {
         isOfStates = true
     }
 
-    /// Hands over each line, until `body` says false; calls `pause` when all endpoints have failed, before it
-    /// asks them again. Throws if no endpoint can serve the stream, or if what it needs was compacted.
+    /// Passes each line to `body` until it returns false. Calls `pause` between rounds in which all endpoints
+    /// have failed. Throws if no endpoint can serve the stream, or if the next revision has been compacted.
     public func follow(pause: () -> Void, _ body: (Line) -> Bool) throws(ClientError) {
         try follow(Reconnection(endpoints: endpoints, timeout: timeout, report: nil), pause, body)
     }
 
-    /// Like ``follow(pause:_:)``, but once connected it reconnects for as long as it takes, and reports that.
+    /// Like ``follow(pause:_:)``, but once connected it reconnects indefinitely and reports connection
+    /// changes.
     public func follow(
         pause: () -> Void, reporting report: @escaping (ConnectionEvent) -> Void, _ body: (Line) -> Bool
     ) throws(ClientError) {
@@ -150,7 +152,7 @@ public final class ChangeStream {
                     start = lineEnd + 1
                     guard !bytes.isEmpty else { continue }
                     guard let json = try? JSONValue(parsing: bytes) else {
-                        end = .failure(.malformed("a line that is no JSON", endpoint))
+                        end = .failure(.malformed("a line is not valid JSON", endpoint))
                         break
                     }
                     end = handle(Line(bytes: bytes, json: json), from: endpoint, body)
@@ -165,7 +167,7 @@ public final class ChangeStream {
         } catch {
             if let end { return try end.get() }
             guard error.kind == .timedOut else { return .failed(error.reason) }
-            // The time may have gone into `body`.
+            // The time may have been spent in `body`.
             let isBusy = lastLine.map { ContinuousClock.now - $0 < .seconds(1) } ?? false
             return isBusy ? .went : .failed("the node is silent")
         }
@@ -192,7 +194,7 @@ public final class ChangeStream {
         return line.json["bye"] == nil ? nil : .success(.failed("the node is stopping"))
     }
 
-    /// Notes how far the stream is.
+    /// Records the stream's position.
     private func note(_ json: JSONValue) {
         if let bookmark = json.number("bookmark") { next = max(next ?? 0, bookmark + 1) }
         if let revision = json.number("revision"), json["events"] != nil, json["more"] == nil {
@@ -202,7 +204,7 @@ public final class ChangeStream {
 }
 
 extension ClusterClient {
-    /// The store's revision at this moment: a stream that begins with the next one misses nothing.
+    /// Returns the store's current revision. A stream that starts at the next one misses nothing.
     public mutating func revision() throws(ClientError) -> UInt64 {
         let answer = try succeed(Call("GET", "/kv", query: [("prefix", ""), ("count", nil)]))
         return try answer.json().need("revision", in: answer)

@@ -1,41 +1,41 @@
 public import Primitives
 
-/// A problem as a node describes it (`application/problem+json`, RFC 9457).
+/// An error response of a node (`application/problem+json`, RFC 9457).
 public struct Problem: Sendable, CustomStringConvertible {
-    /// The status code of the answer.
+    /// The HTTP status code.
     public var status: Int
-    /// The stable name of the problem, as in `precondition_failed`; empty if the answer gave none.
+    /// The stable error code, such as `precondition_failed`; empty if the response has none.
     public var code: String
-    /// The sentence for a person.
+    /// A human-readable explanation.
     public var detail: String
-    /// Whether a write took effect: `no`, `unknown`, or nil if the answer does not say.
+    /// Whether a write was applied: `no`, `unknown`, or nil if the response does not specify it.
     public var applied: String?
-    /// The id by which the cluster knows the request.
+    /// The ID that the cluster assigned to the request.
     public var requestID: String?
-    /// The answer's body as it came.
+    /// The raw response body.
     public var body: [UInt8]
     /// The response's `Retry-After`.
     public var retryAfter: Instant.Span?
 
-    /// One line for a person.
+    /// A one-line, human-readable description.
     public var description: String {
         let name = code.isEmpty ? "status \(status)" : code
         return detail.isEmpty ? name : "\(name): \(detail)"
     }
 }
 
-/// Why a call came to nothing. The three cases that a script must tell apart are three cases.
+/// A failed request. The cases distinguish a rejection, an unavailable cluster and an unknown outcome.
 public enum ClientError: Error, Sendable, CustomStringConvertible {
-    /// The cluster understood and said no. A write did not happen.
+    /// The cluster rejected the request. A write was not applied.
     case refused(Problem)
-    /// No endpoint could serve the call. A write did not happen; try again later.
+    /// No endpoint could serve the request. A write was not applied; retry later.
     case unavailable(String, Problem?)
-    /// The write may or may not have happened. It was not repeated.
+    /// The write may or may not have been applied.
     case unknownOutcome(String, requestID: String?)
-    /// The answer was not what this client understands.
+    /// The response could not be parsed.
     case malformed(String, Endpoint)
 
-    /// One line for a person.
+    /// A one-line, human-readable description.
     public var description: String {
         switch self {
         case .refused(let problem): return problem.description
@@ -45,7 +45,7 @@ public enum ClientError: Error, Sendable, CustomStringConvertible {
             let request = id.map { " (request \($0))" } ?? ""
             return "the outcome is unknown, the write may have happened: \(reason)\(request)"
         case .malformed(let reason, let endpoint):
-            return "\(endpoint) gave an answer that makes no sense: \(reason)"
+            return "\(endpoint) sent a malformed response: \(reason)"
         }
     }
 }

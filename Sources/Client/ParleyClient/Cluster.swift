@@ -1,59 +1,61 @@
 public import JSON
 public import Primitives
 
-/// Who leads.
+/// The cluster's current leader.
 public struct Leader: Sendable {
     /// The node's name.
     public var name: String
-    /// Where it is reached.
+    /// The node's URL.
     public var url: String
-    /// The term in which it leads.
+    /// The leader's term.
     public var term: Term
-    /// The node's answer as it came.
+    /// The raw response body.
     public var body: [UInt8]
 }
 
-/// One line of a cluster's status.
+/// The status of one node.
 public struct NodeStatus: Sendable {
-    /// The node's name; empty if it could not be learnt.
+    /// The node's name; empty if it is unknown.
     public var name: String
-    /// Where it was asked.
+    /// The endpoint that was queried.
     public var endpoint: Endpoint
-    /// What it said of itself; nil if it did not answer.
+    /// The node's report; nil if the request failed.
     public var report: NodeReport?
-    /// Why it did not answer.
+    /// The reason why the request failed.
     public var failure: String?
 }
 
-/// What a node says of itself and of the cluster as it sees it.
+/// A node's view of itself and of the cluster.
 public struct NodeReport: Sendable {
-    /// The term that it knows.
+    /// The node's current term.
     public var term: UInt64?
-    /// The leader that it follows, or its own name.
+    /// The name of the leader, which may be this node.
     public var leader: String?
-    /// The revision of its store.
+    /// The revision of the node's store.
     public var revision: UInt64?
-    /// The last log index that it knows to be committed.
+    /// The node's commit index.
     public var commitIndex: UInt64?
     /// `ok`, `degraded` or `no_quorum`.
     public var health: String?
-    /// Why it has no quorum, with the members that it cannot reach; nil if it has one.
+    /// Why the node has no quorum, including the members that it cannot reach; nil if it has one.
     public var quorumFailure: String?
-    /// How long its answer took.
+    /// The response time.
     public var elapsed: Instant.Span
 }
 
 extension ClusterClient {
-    /// Who leads; thrown as unavailable if nobody knows.
+    /// Returns the leader. Throws ``ClientError/unavailable(_:_:)`` if no node knows one.
     public mutating func leader() throws(ClientError) -> Leader {
         let answer = try succeed(Call("GET", "/leader"))
         let json = try answer.json()
-        guard let name = json.text("name") else { throw .malformed("no leader's name", answer.endpoint) }
+        guard let name = json.text("name") else {
+            throw .malformed("the leader's name is missing", answer.endpoint)
+        }
         return Leader(
             name: name, url: json.text("url") ?? "", term: Term(json.number("term") ?? 0), body: answer.body)
     }
 
-    /// The members as one node knows them, with the answer as it came.
+    /// Returns one node's member list, and the raw response body.
     public mutating func members(
         consistency: Consistency = .linearizable
     ) throws(ClientError) -> (items: [JSONValue], body: [UInt8]) {
@@ -61,19 +63,19 @@ extension ClusterClient {
         if consistency != .linearizable { call.query.append(("consistency", consistency.rawValue)) }
         let answer = try succeed(call)
         guard let items = try answer.json().items("items") else {
-            throw .malformed("no items", answer.endpoint)
+            throw .malformed("the items are missing", answer.endpoint)
         }
         return (items, answer.body)
     }
 
-    /// The members as the leader knows them, who alone knows how far each copy of the log is; nil if it does
-    /// not answer.
+    /// Returns the leader's member list, which alone includes replication progress; nil if the leader does
+    /// not respond.
     public mutating func leadersMembers(among members: [JSONValue]) -> [JSONValue]? {
         let leader = members.first { $0.text("state") == "leader" }?.text("url").flatMap {
             Endpoint($0)?.with(credentialsOf: endpoints[0])
         }
         let call = Call("GET", "/members", query: [("consistency", "stale")])
-        // Its address may be one for nodes only.
+        // The leader's URL may be reachable only by its peers.
         for endpoint in (leader.map { [$0] } ?? []) + endpoints {
             guard case .answered(let answer) = ask(call, at: endpoint, within: .seconds(1)),
                 answer.status == 200, let items = try? answer.json().items("items"),
@@ -84,7 +86,8 @@ extension ClusterClient {
         return nil
     }
 
-    /// Hands leadership to `name`, or to the member that is furthest along, and waits until it is done.
+    /// Transfers leadership to `name`, or to the most up-to-date member, and waits for the transfer to
+    /// complete.
     public mutating func transferLeadership(to name: String?) throws(ClientError) -> (
         from: String, to: String, term: UInt64, body: [UInt8]
     ) {
@@ -94,11 +97,10 @@ extension ClusterClient {
         return (json.text("from") ?? "", json.text("to") ?? "", json.number("term") ?? 0, answer.body)
     }
 
-    /// Asks every endpoint, and every member that one of them names, for itself and one after the other.
-    /// Throws only if nobody answers.
+    /// Queries each endpoint and each member in turn for its own status. Throws only if no node responds.
     public mutating func status() throws(ClientError) -> [NodeStatus] {
         var nodes: [NodeStatus] = []
-        // A member list that can't be had is no failure: the endpoints are then all that is known.
+        // If the member list is unavailable, query only the endpoints.
         if let members = try? members(consistency: .stale) {
             for member in members.items {
                 guard let url = member.text("url"),
@@ -145,7 +147,7 @@ extension ClusterClient {
         }
     }
 
-    /// One line per node: an endpoint may be another address of a member that stands in the list already.
+    /// Returns one entry per node: an endpoint may be another address of a listed member.
     private func merged(_ nodes: [NodeStatus]) -> [NodeStatus] {
         var seen: [NodeStatus] = []
         for node in nodes {

@@ -1,22 +1,22 @@
 import JSON
 public import Primitives
 
-/// Speaks to a cluster through any of its endpoints, and turns to the next one when one fails.
+/// A client that reaches a cluster through any of its endpoints, and fails over to the next one.
 ///
-/// It blocks its caller. A write that may have been applied is not repeated, unless it says that it may be
-/// (``Call/mayRepeat``): it ends in ``ClientError/unknownOutcome(_:requestID:)``.
+/// All methods block. A write that may have been applied is retried only if it is marked
+/// ``ParleyRequest/isIdempotent``; otherwise it throws ``ClientError/unknownOutcome(_:requestID:)``.
 public struct ClusterClient<Carrier: Transport> {
     /// The endpoints, in the order in which they are tried.
     public let endpoints: [Endpoint]
-    /// How long a call may take over all endpoints.
+    /// The total timeout of a request, across all endpoints.
     public var timeout: Instant.Span
 
     private var carrier: Carrier
-    /// The endpoint that answered last is asked first.
+    /// The index of the endpoint to try first: the one that responded last.
     private var preferred = 0
     private var throttle: Throttle?
 
-    /// Makes a client; nothing is connected yet. There must be an endpoint.
+    /// Creates a client without connecting. `endpoints` must not be empty.
     public init(endpoints: [Endpoint], timeout: Instant.Span, carrier: Carrier) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         self.endpoints = endpoints
@@ -24,11 +24,11 @@ public struct ClusterClient<Carrier: Transport> {
         self.carrier = carrier
     }
 
-    /// Makes the call and hands out the first answer with a status below 500. A 307 is followed once, as to
-    /// the home of a participant.
+    /// Sends the request and returns the first response with a status below 500. Follows one 307 redirect,
+    /// such as to a participant's home node.
     ///
-    /// Writes tell the node the time that is left as `timeout`, and the client waits a second longer than
-    /// that, so that it is the node that says what became of them.
+    /// Writes pass the remaining time to the node as `timeout`, and the client waits a second longer, so that
+    /// the node can report the outcome.
     ///
     /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 if the endpoints'
     /// ``TokenSource`` has a new token.
@@ -38,7 +38,7 @@ public struct ClusterClient<Carrier: Transport> {
         }
     }
 
-    /// Like ``ask(_:at:)``, but retries a 429 and a 401 as ``perform(_:)`` does.
+    /// Like ``send(_:to:)``, but retries a 429 and a 401 as ``perform(_:)`` does.
     public mutating func askWithRetries(_ call: Call, at endpoint: Endpoint) -> Attempt {
         var failure: Attempt?
         do throws(ClientError) {
@@ -117,8 +117,8 @@ public struct ClusterClient<Carrier: Transport> {
         }
     }
 
-    /// Asks a node whether it lacks a quorum. Such a node waits for a leader before it says so, which can
-    /// take longer than its share of the timeout.
+    /// Asks a node whether it lacks a quorum. Such a node waits for a leader before it rejects a request,
+    /// which can take longer than its share of the timeout.
     private mutating func quorumFailure(
         at endpoint: Endpoint, until deadline: ContinuousClock.Instant
     ) -> String? {
@@ -145,14 +145,14 @@ public struct ClusterClient<Carrier: Transport> {
         }
     }
 
-    /// Makes the call and hands out its answer if it is a success; problems are thrown.
+    /// Sends the request and returns the response. Throws unless its status is 2xx.
     public mutating func succeed(_ call: Call) throws(ClientError) -> Answer {
         let answer = try perform(call)
         guard (200..<300).contains(answer.status) else { throw .refused(Problem(answer)) }
         return answer
     }
 
-    /// Asks one endpoint, once, and nobody else.
+    /// Sends the request once to one endpoint, without failover.
     public mutating func ask(_ call: Call, at endpoint: Endpoint) -> Attempt {
         ask(call, at: endpoint, within: timeout)
     }
@@ -161,9 +161,9 @@ public struct ClusterClient<Carrier: Transport> {
         carrier.perform(call, at: endpoint, timeout: limit, connectTimeout: min(limit, .seconds(1)))
     }
 
-    /// A read shares the time that is left with the endpoints after this one, and so does a write that may be
-    /// repeated; any other write gets all of it, since giving it up would leave its outcome unknown. Time to
-    /// connect is always shared.
+    /// Reads and idempotent writes share the remaining time with the endpoints after this one. Any other
+    /// write gets all of it, because abandoning it would leave its outcome unknown. The connect timeout is
+    /// always shared.
     private mutating func attempt(
         _ call: Call, at endpoint: Endpoint, left: Instant.Span, others: Int
     ) -> Attempt {
@@ -181,7 +181,7 @@ public struct ClusterClient<Carrier: Transport> {
 }
 
 extension Duration {
-    /// The same length in nanoseconds; saturates.
+    /// This duration in nanoseconds, saturating on overflow.
     var span: Instant.Span {
         let (seconds, attoseconds) = components
         let (whole, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)

@@ -1,16 +1,15 @@
 import Curl
 public import Primitives
 
-/// Carries calls over libcurl, one after the other, and keeps connections alive between them. Belongs to one
-/// thread.
+/// A transport that uses libcurl and keeps connections alive between requests. Not thread-safe.
 public final class CurlTransport: Transport {
     private var client = HTTPClient(files: .ofProcess)
 
-    /// Makes a transport without connections. For `https`, the environment may say which authorities to
-    /// believe (`PARLEY_CA`) and what to show (`PARLEY_CLIENT_CERT`, `PARLEY_CLIENT_KEY`): files in PEM.
+    /// Creates a transport without connecting. For `https`, the environment may name PEM files with the
+    /// trusted CAs (`PARLEY_CA`) and the client certificate (`PARLEY_CLIENT_CERT`, `PARLEY_CLIENT_KEY`).
     public init() {}
 
-    /// Makes the call and waits for its answer.
+    /// Sends the request and waits for the response.
     public func perform(
         _ call: Call, at endpoint: Endpoint, timeout: Instant.Span, connectTimeout: Instant.Span
     ) -> Attempt {

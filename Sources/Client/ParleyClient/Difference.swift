@@ -1,19 +1,19 @@
 public import JSON
 
-/// One page of what is different between two revisions.
+/// One page of the differences between two revisions.
 public struct DifferencePage: Sendable {
-    /// The differences, in the order of their keys, as the node told them.
+    /// The differences in key order, as the node returned them.
     public var items: [JSONValue]
-    /// Where the next page begins; nil after the last one.
+    /// The cursor of the next page; nil on the last page.
     public var next: String?
-    /// The node's answer as it came.
+    /// The raw response body.
     public var body: [UInt8]
 }
 
 extension ClusterClient {
-    /// One page of what is different about the keys that begin with `prefix`. `from` and `to` are revisions
-    /// or instants (RFC 3339), `to` is now if it is nil; `cursor` is the page before's
-    /// ``DifferencePage/next``, and stands for both of them.
+    /// Returns one page of the differences in the keys with `prefix`. `from` and `to` are revisions or RFC
+    /// 3339 times; a nil `to` means now. `cursor` is the previous page's ``DiffPage/next``, and replaces
+    /// both.
     public mutating func difference(
         prefix: [UInt8], from: String, to: String?, keysOnly: Bool, limit: Int, cursor: String? = nil
     ) throws(ClientError) -> DifferencePage {
@@ -30,7 +30,9 @@ extension ClusterClient {
         call = Call("GET", "/diff" + call.target + "&prefix=" + percentEncoded(prefix))
         let answer = try succeed(call)
         let json = try answer.json()
-        guard let items = json.items("items") else { throw .malformed("no items", answer.endpoint) }
+        guard let items = json.items("items") else {
+            throw .malformed("the items are missing", answer.endpoint)
+        }
         return DifferencePage(items: items, next: json.text("next"), body: answer.body)
     }
 }

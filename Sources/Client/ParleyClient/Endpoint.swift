@@ -1,4 +1,4 @@
-/// A node as a client reaches it: the part of a URL before the path, without a trailing slash.
+/// A node's base URL, without a trailing slash, and the credentials to use there.
 public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// As in `http://127.0.0.1:7071`.
     public let url: String
@@ -12,8 +12,8 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         set { (fixedToken, tokenSource) = (newValue, nil) }
     }
 
-    /// Reads `http://host:port`, `https://host:port` or `host:port`; a path is kept, as in
-    /// `http://proxy/parley`. Nil if there is no host, or what can not stand in a URL's beginning.
+    /// Parses `http://host:port`, `https://host:port` or `host:port`; a path is kept, as in
+    /// `http://proxy/parley`. Returns nil if the host is missing or the text is not a valid base URL.
     public init?(_ text: some StringProtocol) {
         var url = String(text)
         if !url.contains("://") { url = "http://" + url }
@@ -29,21 +29,21 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
         self.url = url
     }
 
-    /// The same with a token.
+    /// Returns a copy with this token.
     public func with(token: String?) -> Endpoint {
         var copy = self
         copy.token = token
         return copy
     }
 
-    /// The same with a token that can change.
+    /// Returns a copy that gets its token from `tokenSource`.
     public func with(tokenSource: TokenSource) -> Endpoint {
         var copy = self
         (copy.fixedToken, copy.tokenSource) = (nil, tokenSource)
         return copy
     }
 
-    /// The same with the token or token source of another endpoint.
+    /// Returns a copy with the token or token source of another endpoint.
     public func with(credentialsOf other: Endpoint) -> Endpoint {
         var copy = self
         (copy.fixedToken, copy.tokenSource) = (other.fixedToken, other.tokenSource)
@@ -58,12 +58,12 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     /// Hashes the URL.
     public func hash(into hasher: inout Hasher) { hasher.combine(url) }
 
-    /// The header fields by which the client says who it is.
+    /// The `Authorization` header, if there is a token.
     package var credentials: [(name: String, value: String)] {
         token.map { [("Authorization", "Bearer \($0)")] } ?? []
     }
 
-    /// Reads endpoints separated by commas; an error names the first that can not be one.
+    /// Parses a comma-separated list of endpoints. The error names the first invalid one.
     public static func list(_ text: String) -> Result<[Endpoint], InvalidEndpoint> {
         var endpoints: [Endpoint] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
@@ -91,10 +91,10 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     }
 }
 
-/// Text that is no endpoint.
+/// An error for text that is not a valid endpoint.
 public struct InvalidEndpoint: Error, Sendable, CustomStringConvertible {
-    /// What was given.
+    /// The invalid text.
     public let text: String
-    /// One line for a person.
+    /// A one-line, human-readable description.
     public var description: String { "\"\(text)\" is not of the form http://host:port" }
 }

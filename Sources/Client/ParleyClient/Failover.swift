@@ -1,21 +1,22 @@
-// When to ask the next endpoint and when to stop: the one place that decides whether a write may be repeated.
+// Decides when to fail over to the next endpoint. This is the only code that decides whether a write with an
+// unknown outcome is retried.
 //
-//   what happened                           read     repeatable write     write
+//   result                                  read     idempotent write     other write
 //   2xx, 3xx, 4xx                           done     done                 done
 //   never reached the node                  next     next                 next
 //   503, or any 5xx with applied "no"       next     next                 next
 //   504, or any other 5xx                   next     next, in doubt       outcome unknown
 //   failed, may have reached the node       next     next, in doubt       outcome unknown
 
-/// Follows the attempts of one call from endpoint to endpoint. Each is asked once.
+/// Tracks the attempts of one request across the endpoints. Each endpoint is tried once.
 struct Failover {
-    /// What to do after an attempt.
+    /// The action to take after an attempt.
     enum Decision {
-        /// Hand out the answer.
+        /// Return the response.
         case done(Answer)
-        /// Ask the next endpoint, if there is one; else fail with ``exhausted``.
+        /// Try the next endpoint, or fail with ``exhausted`` if there is none.
         case next
-        /// Give up: going on could do the write twice.
+        /// Give up, because a retry could apply the write twice.
         case fail(ClientError)
     }
 
@@ -23,7 +24,7 @@ struct Failover {
     private let mayRepeat: Bool
     private var reasons: [String] = []
     private var problem: Problem?
-    /// Why nobody knows what became of a write that was sent again.
+    /// The first unknown outcome of a write that was retried.
     private var doubt: ClientError?
 
     init(_ call: Call) {
@@ -31,15 +32,17 @@ struct Failover {
         mayRepeat = call.mayRepeat
     }
 
-    /// The error when all endpoints were asked in vain.
+    /// The error to throw when all endpoints have failed.
     var exhausted: ClientError {
         doubt
             ?? .unavailable(
-                reasons.isEmpty ? "there was no time to ask a node" : reasons.joined(separator: "; "), problem
+                reasons.isEmpty
+                    ? "the timeout expired before any node was tried" : reasons.joined(separator: "; "),
+                problem
             )
     }
 
-    /// Judges what happened at `endpoint`.
+    /// Decides how to proceed after an attempt at `endpoint`.
     mutating func judge(_ attempt: Attempt, at endpoint: Endpoint) -> Decision {
         switch attempt {
         case .failed(let reason, let mayHaveArrived):
@@ -54,14 +57,14 @@ struct Failover {
             if isWrite && happened != "no" {
                 return decide(.unknownOutcome("\(endpoint): \(problem)", requestID: problem.requestID))
             }
-            // The first problem says most: later nodes often only echo it.
+            // Keep the first problem: later nodes often only repeat it.
             self.problem = self.problem ?? problem
             reasons.append("\(endpoint): \(problem)")
             return .next
         }
     }
 
-    /// A write may have happened: another node may be asked only if that does no harm.
+    /// The write may have been applied, so try another node only if the request is idempotent.
     private mutating func decide(_ doubt: ClientError) -> Decision {
         guard mayRepeat else { return .fail(doubt) }
         self.doubt = self.doubt ?? doubt

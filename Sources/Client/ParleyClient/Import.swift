@@ -1,15 +1,15 @@
 import JSON
 
-/// What became of the lines of an import.
+/// The result of an import.
 public struct ImportReport: Sendable {
-    /// How many were stored.
+    /// The number of lines stored.
     public var applied: Int
-    /// The others, with their numbers from 1 on, and why.
+    /// The failed lines, numbered from 1, with the reasons.
     public var failures: [(line: Int, reason: String)]
 }
 
 extension ClusterClient {
-    /// Stores the key and value of each line. It may be asked again with the same `key`, and counts once.
+    /// Stores the key and value of each NDJSON line. Retries with the same `idempotencyKey` are applied once.
     public mutating func store(
         lines: [UInt8], count: Int, key: String
     ) throws(ClientError) -> ImportReport {
@@ -25,11 +25,11 @@ extension ClusterClient {
             }
             return Self.report(refused: errors, of: count)
         }
-        // The last line counts. Only if something failed are the others worth reading.
+        // The last line is the summary. The others need parsing only if a line failed.
         let results = answer.body.split(separator: UInt8(ascii: "\n"))
         guard let last = results.last.flatMap({ try? JSONValue(parsing: Array($0)) }),
             let applied = last.number("applied"), let failed = last.number("failed")
-        else { throw .malformed("an import without an end", answer.endpoint) }
+        else { throw .malformed("the import summary is missing", answer.endpoint) }
         var report = ImportReport(applied: Int(applied), failures: [])
         guard failed > 0 else { return report }
         for result in results.dropLast() {
@@ -41,7 +41,8 @@ extension ClusterClient {
         return report
     }
 
-    /// No line was any good; the reasons of the first ones are told.
+    /// Builds the report for an import in which every line was invalid. The node gives reasons only for the
+    /// first ones.
     private static func report(refused errors: [JSONValue], of count: Int) -> ImportReport {
         var reasons: [Int: String] = [:]
         for error in errors {

@@ -1,31 +1,33 @@
-// Reading answers with the laxness that a client needs: a member that is missing or of another kind is nil.
+// Lenient accessors for responses: a field that is missing or has another type is nil.
 
 public import JSON
 import Primitives
 
 extension JSONValue {
-    /// A member's text.
+    /// Returns a string field.
     public func text(_ name: String) -> String? { self[name]?.string }
-    /// A member's whole number.
+    /// Returns an unsigned integer field.
     public func number(_ name: String) -> UInt64? { self[name]?.unsigned }
-    /// A member's elements.
+    /// Returns the elements of an array field.
     public func items(_ name: String) -> [JSONValue]? { self[name]?.elements }
 
-    /// Bytes as the API writes them: text under `name`, or base 64 under `name_b64`.
+    /// Returns bytes as the API encodes them: text in `name`, or base64 in `name_b64`.
     public func bytes(_ name: String) -> [UInt8]? {
         if let text = text(name) { return Array(text.utf8) }
         return text(name + "_b64").flatMap { Base64.decode(Array($0.utf8)) }
     }
 
-    /// A number without which the answer makes no sense.
+    /// Returns a required integer field.
     func need(_ name: String, in answer: Answer) throws(ClientError) -> UInt64 {
-        guard let number = number(name) else { throw .malformed("no number \"\(name)\"", answer.endpoint) }
+        guard let number = number(name) else {
+            throw .malformed("the number \"\(name)\" is missing", answer.endpoint)
+        }
         return number
     }
 }
 
 extension Answer {
-    /// The body as JSON.
+    /// Parses the body as JSON.
     public func json() throws(ClientError) -> JSONValue {
         do throws(JSONError) {
             return try JSONValue(parsing: body)
@@ -36,7 +38,7 @@ extension Answer {
 }
 
 extension Problem {
-    /// Reads the problem out of an answer, whatever its form.
+    /// Extracts the problem from a response, even if its body is not JSON.
     public init(_ answer: Answer) {
         let json = try? answer.json()
         let status = answer.status

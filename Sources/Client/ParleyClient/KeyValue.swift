@@ -1,11 +1,11 @@
 public import JSON
 public import Primitives
 
-/// What must be true of a key for a put or delete to happen.
+/// A precondition of a put or delete.
 public enum Condition: Sendable, Equatable {
     /// The key was last changed at this revision.
     case revision(Revision)
-    /// There is no such key.
+    /// The key does not exist.
     case absent
 
     var field: (name: String, value: String) {
@@ -16,67 +16,67 @@ public enum Condition: Sendable, Equatable {
     }
 }
 
-/// How fresh a read must be.
+/// The consistency level of a read.
 public enum Consistency: String, Sendable, CaseIterable {
-    /// It sees every write that was completed before it began.
+    /// The read sees every write that completed before it began.
     case linearizable
-    /// It sees some earlier state of the store, without asking other nodes.
+    /// The read is served from the node's local state, which may be out of date.
     case stale
 }
 
-/// What a put did.
+/// The result of a put.
 public struct PutResult: Sendable {
-    /// The revision of the store that the put made.
+    /// The store revision that the put created.
     public var revision: Revision
     /// Whether the key is new.
     public var created: Bool
     /// How many times the key was put since it was created.
     public var version: UInt64
-    /// The node's answer as it came.
+    /// The raw response body.
     public var body: [UInt8]
 }
 
-/// A value and where it stands.
+/// The result of reading a key.
 public struct GetResult: Sendable {
     /// The value, byte for byte.
     public var value: [UInt8]
     /// The revision of the key's last change.
     public var revision: Revision?
-    /// The node's answer: JSON if metadata were asked for, else the value.
+    /// The raw response body: JSON if metadata was requested, otherwise the value.
     public var body: [UInt8]
-    /// The answer as JSON, if metadata were asked for.
+    /// The parsed response, if metadata was requested.
     public var metadata: JSONValue?
 }
 
-/// One row of a list.
+/// One item of a key listing.
 public struct ListedItem: Sendable {
     /// The key.
     public var key: [UInt8]
-    /// The value; nil if only keys were asked for.
+    /// The value; nil if only keys were requested.
     public var value: [UInt8]?
-    /// The revision of the key's last change, if the node told it.
+    /// The revision of the key's last change, if the response includes it.
     public var revision: Revision?
 }
 
-/// One page of a list.
+/// One page of a key listing.
 public struct ListPage: Sendable {
-    /// The rows, in the order of their keys.
+    /// The items in key order.
     public var items: [ListedItem]
-    /// Where the next page begins; nil after the last one.
+    /// The cursor of the next page; nil on the last page.
     public var next: String?
     /// The revision that all pages show.
     public var revision: Revision?
-    /// The node's answer as it came.
+    /// The raw response body.
     public var body: [UInt8]
-    /// The rows as they were told.
+    /// The items as JSON, as the node returned them.
     public var rows: [JSONValue]
 }
 
 extension ClusterClient {
-    /// Stores a value under a key. `fences` is a list as the parameter `fence` takes it.
+    /// Stores a value under a key. `fences` is the value of the `fence` query parameter.
     ///
-    /// Without a condition it has an idempotency key, so that it may be sent again when nobody knows what
-    /// became of it, and still counts once.
+    /// Without a condition or fences, the request has an idempotency key, so it can be retried after an
+    /// unknown outcome and is still applied once.
     public mutating func put(
         _ key: [UInt8], _ value: [UInt8], if condition: Condition? = nil, under lease: KeyLease? = nil,
         fences: String? = nil
@@ -100,8 +100,8 @@ extension ClusterClient {
             version: json.number("version") ?? 0, body: answer.body)
     }
 
-    /// Reads a key; nil if there is none. `revision` or `instant` (RFC 3339) asks for the store
-    /// as it was then.
+    /// Reads a key; nil if it does not exist. `revision` or `instant` (RFC 3339) selects a past state of the
+    /// store.
     public mutating func get(
         _ key: [UInt8], consistency: Consistency = .linearizable, at revision: Revision? = nil,
         instant: String? = nil, metadata: Bool = false
@@ -127,7 +127,7 @@ extension ClusterClient {
             body: answer.body, metadata: json)
     }
 
-    /// Takes a key away and answers how many were there (0 or 1), with the node's answer as it came.
+    /// Deletes a key. Returns the number of deleted keys (0 or 1) and the raw response body.
     public mutating func delete(
         _ key: [UInt8], if condition: Condition? = nil, fences: String? = nil
     ) throws(ClientError) -> (count: UInt64, body: [UInt8]) {
@@ -138,8 +138,8 @@ extension ClusterClient {
         return (try answer.json().need("deleted", in: answer), answer.body)
     }
 
-    /// Carries out a transaction in the JSON form of `POST /txn`; the node's answer. Nothing is tried again
-    /// that could happen twice.
+    /// Runs a transaction, given as the JSON body of `POST /txn`. It is not retried if it may have been
+    /// applied.
     public mutating func transact(
         _ json: [UInt8], isDryRun: Bool = false, fences: String? = nil
     ) throws(ClientError) -> Answer {
@@ -153,7 +153,7 @@ extension ClusterClient {
         fences.map { [("fence", $0)] } ?? []
     }
 
-    /// One page of the keys that begin with `prefix`; `cursor` is the page before's ``ListPage/next``.
+    /// Returns one page of the keys with `prefix`. `cursor` is the previous page's ``ListPage/next``.
     public mutating func list(
         prefix: [UInt8], keysOnly: Bool = false, limit: Int, consistency: Consistency = .linearizable,
         cursor: String? = nil
@@ -164,11 +164,13 @@ extension ClusterClient {
         if let cursor { call.path += "&cursor=" + percentEncoded(Array(cursor.utf8)) }
         let answer = try succeed(call)
         let json = try answer.json()
-        guard let rows = json.items("items") else { throw .malformed("no items", answer.endpoint) }
+        guard let rows = json.items("items") else {
+            throw .malformed("the items are missing", answer.endpoint)
+        }
         var items: [ListedItem] = []
         for row in rows {
             guard let key = row.bytes("key") else {
-                throw .malformed("an item without a key", answer.endpoint)
+                throw .malformed("an item has no key", answer.endpoint)
             }
             items.append(
                 ListedItem(

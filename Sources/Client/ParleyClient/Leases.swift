@@ -1,13 +1,13 @@
 public import JSON
 public import Primitives
 
-/// The lease that a key is put under.
+/// The lease to attach a key to.
 public enum KeyLease: Sendable, Equatable {
-    /// The one with this id.
+    /// The existing lease with this ID.
     case existing(String)
-    /// One of its own, which lasts so long.
+    /// A dedicated lease with this time to live.
     case own(Instant.Span)
-    /// The one that it is under already, if any.
+    /// The key's current lease, if any.
     case kept
 
     var query: (name: String, value: String?) {
@@ -19,32 +19,32 @@ public enum KeyLease: Sendable, Equatable {
     }
 }
 
-/// What a node tells of a lease.
+/// A node's description of a lease.
 public struct LeaseReport: Sendable {
-    /// Its id.
+    /// The lease's ID.
     public var id: String
-    /// How long it lasts without being renewed.
+    /// How long the lease lasts without renewal.
     public var timeToLive: Instant.Span
-    /// How much of that is left, if the node knows.
+    /// The remaining time, if the node knows it.
     public var remaining: Instant.Span?
-    /// Everything that was told.
+    /// All fields that the node returned.
     public var json: JSONValue
-    /// The node's answer as it came; empty for one of a list.
+    /// The raw response body; empty for a lease from a listing.
     public var body: [UInt8]
 }
 
-/// What is asked for with a new lease.
+/// The options of a new lease.
 public struct LeaseWish: Sendable {
-    /// How long it lasts without being renewed.
+    /// How long the lease lasts without renewal.
     public var timeToLive: Instant.Span
-    /// Its id; nil to be given one.
+    /// The lease's ID; nil to have one generated.
     public var id: String?
-    /// What it is called.
+    /// A descriptive name.
     public var name: String?
-    /// Whether its keys stay when it ends.
+    /// Whether the lease's keys are detached instead of deleted when it ends.
     public var releasesKeys: Bool
 
-    /// Makes a wish.
+    /// Creates lease options.
     public init(timeToLive: Instant.Span, id: String? = nil, name: String? = nil, releasesKeys: Bool = false)
     {
         self.timeToLive = timeToLive
@@ -55,7 +55,7 @@ public struct LeaseWish: Sendable {
 }
 
 extension ClusterClient {
-    /// Asks for a new lease.
+    /// Grants a new lease.
     public mutating func grant(_ wish: LeaseWish) throws(ClientError) -> LeaseReport {
         var query: [(name: String, value: String?)] = [("ttl", "\(wish.timeToLive.milliseconds)ms")]
         if let id = wish.id { query.append(("id", id)) }
@@ -64,7 +64,7 @@ extension ClusterClient {
         return try Self.report(try succeed(Call("POST", "/leases", query: query)))
     }
 
-    /// Starts a lease's time again, with another time to live if one is given.
+    /// Renews a lease, optionally with a new time to live.
     public mutating func renew(
         lease id: String, timeToLive: Instant.Span? = nil
     ) throws(ClientError) -> LeaseReport {
@@ -74,18 +74,18 @@ extension ClusterClient {
         return try Self.report(try succeed(call))
     }
 
-    /// Ends a lease: how many keys were deleted or released with it, and the node's answer.
+    /// Revokes a lease. Returns the number of keys deleted or released with it, and the raw response body.
     public mutating func revoke(lease id: String) throws(ClientError) -> (keys: UInt64, body: [UInt8]) {
         let answer = try succeed(Call("DELETE", Self.path(id)))
         return (try answer.json().need("deleted_keys", in: answer), answer.body)
     }
 
-    /// A lease as it stands, with its keys.
+    /// Returns a lease with its keys.
     public mutating func lease(_ id: String) throws(ClientError) -> LeaseReport {
         try Self.report(try succeed(Call("GET", Self.path(id), query: [("keys", nil)])))
     }
 
-    /// One page of the list of leases, and where the next one begins.
+    /// Returns one page of leases, and the cursor of the next page.
     public mutating func leases(
         limit: Int, cursor: String? = nil
     ) throws(ClientError) -> (leases: [LeaseReport], next: String?, body: [UInt8]) {

@@ -1,11 +1,11 @@
-// Command lines, environments and keys are bytes, of which some are no UTF-8. A `String` can't hold those: in
-// it they stand as characters that nobody writes, U+10FF80 to U+10FFFF, and turn into themselves again
-// wherever bytes are sent or written.
+// Arguments, environment variables and keys may contain invalid UTF-8, which a `String` can't hold. Such
+// bytes are escaped as the private-use characters U+10FF80 to U+10FFFF, and restored when the string is sent
+// or written.
 
 extension String {
     private static let firstStandIn: UInt32 = 0x10FF80
 
-    /// Text that stands for any bytes: ``rawBytes`` gives them back.
+    /// Creates a string from arbitrary bytes, escaping invalid UTF-8. ``rawBytes`` restores them.
     public init(standingFor bytes: [UInt8]) {
         var text = String.UnicodeScalarView()
         func append(_ byte: UInt8) {
@@ -24,7 +24,7 @@ extension String {
                 place += length
             case .valid(let encoded):
                 let scalar = UTF8.decode(encoded)
-                // A character that stands for a byte elsewhere stands for its own bytes here.
+                // A character in the escape range is itself escaped, byte by byte.
                 if scalar.value >= String.firstStandIn {
                     encoded.forEach(append)
                 } else {
@@ -35,7 +35,7 @@ extension String {
         }
     }
 
-    /// The text as UTF-8, with the bytes that something in it stands for.
+    /// The string as UTF-8, with escaped bytes restored.
     public var rawBytes: [UInt8] {
         let bytes = Array(utf8)
         guard bytes.contains(0xf4) else { return bytes }
@@ -50,6 +50,6 @@ extension String {
         return result
     }
 
-    /// Whether it stands for bytes that are no text.
+    /// Whether the string contains no escaped bytes.
     public var isText: Bool { !unicodeScalars.contains { $0.value >= String.firstStandIn } }
 }

@@ -1,15 +1,15 @@
 public import Primitives
 
-/// A change in the connection of a client that follows something.
+/// A change in the connection of a long-running client.
 public enum ConnectionEvent: Sendable, Equatable, CustomStringConvertible {
     /// The connection failed for this reason, and other endpoints are tried.
     case lost(String)
     /// No endpoint has worked for this long; the text names their failures.
     case stillLost(Instant.Span, String)
-    /// This endpoint works.
+    /// The connection was restored at this endpoint.
     case restored(String)
 
-    /// One line for a person.
+    /// A one-line, human-readable description.
     public var description: String {
         switch self {
         case .lost(let reason): "connection lost, reconnecting: \(reason)"
@@ -48,13 +48,13 @@ package struct Reconnection {
     /// Records that an earlier request has reached the cluster.
     package mutating func assumeConnected() { hasConnected = true }
 
-    /// The endpoint works.
+    /// Records that the current endpoint works.
     package mutating func succeeded() {
         if failures > 0, hasConnected { report?(.restored("\(endpoint)")) }
         (hasConnected, failures, reasons) = (true, 0, [])
     }
 
-    /// The endpoint has failed, and the next one takes its place. Returns whether all have had their turn, so
+    /// Records a failure and moves to the next endpoint. Returns whether all endpoints have been tried, so
     /// that the caller should pause.
     package mutating func failed(
         _ reason: String, at now: ContinuousClock.Instant = .now

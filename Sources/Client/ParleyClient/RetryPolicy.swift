@@ -6,7 +6,7 @@ public import Primitives
 struct RetryPolicy {
     enum Decision {
         case retry
-        /// The response stands.
+        /// The response is final.
         case done
         /// The deadline passed while the token's replacement is still expected.
         case awaitingToken
@@ -57,8 +57,8 @@ struct RetryPolicy {
         return true
     }
 
-    /// The request for a retry: a long poll waits only for the rest of its time. A request with an
-    /// idempotency key has to stay as it is.
+    /// Returns the request for a retry: a long poll waits only for its remaining time. A request with an
+    /// idempotency key must not change.
     func shortened(_ call: Call) -> Call {
         guard !call.fields.contains(where: { $0.name == "Idempotency-Key" }),
             let index = call.query.firstIndex(where: { $0.name == "wait" }),
@@ -106,7 +106,7 @@ struct Throttle {
         end = .now + .nanoseconds(delay.nanoseconds)
     }
 
-    /// How long `call` still has to wait; nil if it may be sent.
+    /// Returns how long the request must still wait; nil if it may be sent.
     func delay(for call: Call) -> Instant.Span? {
         let left = (end - .now).span
         return call.method == method && call.path == path && left > .zero ? left : nil

@@ -1,10 +1,10 @@
-/// A thing that few can have at a time.
+/// The kinds of lock. Elections and semaphores are treated as kinds of lock.
 public enum SeatKind: Sendable {
-    /// Had by one who writes, or by many who read.
+    /// A read-write lock: one writer or many readers.
     case lock
-    /// Had by the one who leads.
+    /// An election, held by its leader.
     case election
-    /// Had by as many as there are permits.
+    /// A counting semaphore.
     case semaphore
 
     /// The collection's path.
@@ -19,20 +19,20 @@ public enum SeatKind: Sendable {
     fileprivate var wish: String { self == .election ? "/campaign" : "/acquire" }
 }
 
-/// What became of the wish to have something.
+/// The result of an attempt to acquire a lock.
 public enum SeatAnswer: Sendable {
-    /// It is held, with this fencing token.
+    /// The lock is held, with this fencing token.
     case held(token: UInt64, body: [UInt8])
-    /// Somebody else had it until the wait was over.
+    /// Another client held the lock until the wait timed out.
     case inVain(Problem)
-    /// Nothing is known yet: it is waited for still, or the node did not answer. To be asked again, perhaps
-    /// elsewhere.
+    /// The result is not known yet: the request is still waiting, or the node did not respond. Retry at any
+    /// endpoint.
     case open(String)
 }
 
 extension ClusterClient {
-    /// Asks one endpoint for a thing, for no longer than this client's timeout. Whoever asks again with the
-    /// same `key` and query, anywhere, goes on waiting in the same place.
+    /// Tries to acquire a lock at one endpoint, for at most this client's timeout. A retry with the same
+    /// `idempotencyKey` and query, at any endpoint, keeps its position in the wait queue.
     public mutating func acquire(
         _ kind: SeatKind, _ name: String, query: [(name: String, value: String?)], key: String,
         at endpoint: Endpoint
@@ -54,7 +54,7 @@ extension ClusterClient {
         }
     }
 
-    /// Starts the time of what is held again. May be done twice.
+    /// Renews a held lock. This is idempotent.
     public mutating func renew(_ kind: SeatKind, _ name: String, token: UInt64) throws(ClientError) {
         var call = Call("POST", Call.path(kind.path, name, "/renew"), query: [("token", "\(token)")])
         call.mayRepeat = true

@@ -1,54 +1,55 @@
 import JSON
 public import Primitives
 
-/// A task as it is handed to a worker.
+/// A task that a worker has claimed.
 public struct TaskHandout: Sendable {
-    /// Its id.
+    /// The task's ID.
     public var id: String
-    /// What kind of work it is.
+    /// The task's kind.
     public var kind: String
-    /// What is to be done: JSON, as it was sent.
+    /// The JSON payload, exactly as it was submitted.
     public var payload: [UInt8]
-    /// How many times it was claimed, this time counted.
+    /// The number of claims so far, including this one.
     public var attempt: UInt64
-    /// After so many it is given up.
+    /// The number of attempts after which the task fails.
     public var maximumAttempts: UInt64
-    /// What entitles its holder to it.
+    /// The token that identifies this claim.
     public var token: UInt64
-    /// For how long the claim lasts after each sign of life.
+    /// How long the claim lasts after each heartbeat.
     public var timeout: Instant.Span
 }
 
-/// What became of the wish for a task.
+/// The result of an attempt to claim a task.
 public enum TaskAnswer: Sendable {
-    /// It is claimed.
+    /// A task was claimed.
     case task(TaskHandout)
-    /// None that suits was there until the wait was over.
+    /// No matching task became available before the wait timed out.
     case none
-    /// Nothing is known yet: the node did not answer, or could not. To be asked again, perhaps elsewhere.
+    /// The result is not known yet: the node did not respond, or could not serve the request. Retry at any
+    /// endpoint.
     case open(String)
 }
 
-/// What the holder of a task says of it.
+/// A worker's update about a claimed task.
 public enum TaskReport: Sendable {
-    /// It is worked on.
+    /// The task is still running.
     case heartbeat
-    /// It is done, with this result.
+    /// The task completed with this result.
     case complete([UInt8])
-    /// It could not be done, for this reason.
+    /// The task failed for this reason.
     case fail([UInt8])
-    /// The holder gives it back.
+    /// The worker releases the task.
     case release
 
-    /// No result is longer than this, in bytes: a limit of the nodes.
+    /// The server's limit on the size of a result, in bytes.
     public static let resultBytes = 128 << 10
-    /// No reason is longer than this, in bytes: a limit of the nodes.
+    /// The server's limit on the size of a failure reason, in bytes.
     public static let reasonBytes = 4_096
 }
 
 extension ClusterClient {
-    /// Asks one endpoint for a task of these kinds, or of any. Whoever asks again with the same `key` and the
-    /// same words, anywhere, is told the same, if a task was handed out.
+    /// Claims a task at one endpoint; empty `kinds` match any task. If a task was claimed, a retry with the
+    /// same `idempotencyKey` and arguments returns it again, at any endpoint.
     public mutating func claimTask(
         for worker: String, kinds: [String], wait: Instant.Span, key: String, at endpoint: Endpoint
     ) throws(ClientError) -> TaskAnswer {
@@ -60,7 +61,7 @@ extension ClusterClient {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let answer) where answer.status == 204: return .none
         case .answered(let answer) where answer.status == 200: return .task(try Self.handout(answer))
-        // The task that this key claimed is handed out again when its claim times out.
+        // The task that this key claimed is reassigned when its claim times out.
         case .answered(let answer) where answer.isOutcomeExpired: return .none
         case .answered(let answer):
             let problem = Problem(answer)
@@ -73,7 +74,7 @@ extension ClusterClient {
         let json = try answer.json()
         guard let id = json.text("id"), let kind = json.text("kind"),
             let payload = member("payload", of: answer.body)
-        else { throw .malformed("no task", answer.endpoint) }
+        else { throw .malformed("the task is incomplete", answer.endpoint) }
         return TaskHandout(
             id: id, kind: kind, payload: payload, attempt: try json.need("attempt", in: answer),
             maximumAttempts: try json.need("max_attempts", in: answer),
@@ -81,7 +82,7 @@ extension ClusterClient {
             timeout: .milliseconds(Int(try json.need("timeout_ms", in: answer))))
     }
 
-    /// A member of an object as it stands in the text: written anew its numbers could be others.
+    /// Returns the raw text of an object's field; re-encoding it could change its numbers.
     private static func member(_ name: String, of json: [UInt8]) -> [UInt8]? {
         do throws(JSONError) {
             var reader = try JSONReader(json)
@@ -94,7 +95,8 @@ extension ClusterClient {
         return nil
     }
 
-    /// Says something of a task that is held. May be said again, anywhere, with the same `key`.
+    /// Sends an update about a claimed task. It can be retried at any endpoint with the same
+    /// `idempotencyKey`.
     public mutating func report(
         _ report: TaskReport, of task: TaskHandout, key: String
     ) throws(ClientError) {
@@ -106,7 +108,7 @@ extension ClusterClient {
             case .release: ("/release", nil)
             }
         var call = Call("POST", Call.path("/tasks", task.id, verb), query: [("token", "\(task.token)")])
-        // A sign of life may come twice, and so may a result: the nodes need not remember them by a key.
+        // Heartbeats and completions are idempotent, so the nodes need not store a key for them.
         switch report {
         case .heartbeat, .complete: break
         case .fail, .release: call.fields = [("Idempotency-Key", key)]
@@ -116,7 +118,7 @@ extension ClusterClient {
         _ = try succeed(call)
     }
 
-    /// The lease of a worker that is known under this name; nil if there is none.
+    /// Returns the lease of the registered worker with this name; nil if there is none.
     public mutating func lease(ofWorker name: String) throws(ClientError) -> String? {
         var cursor: String?
         repeat {
@@ -131,8 +133,8 @@ extension ClusterClient {
         return nil
     }
 
-    /// Makes a worker known, or begins its time anew: its lease, and whether it was not known before. With a
-    /// key that is the first answer, also if it had to be asked for again.
+    /// Registers a worker or renews its registration. Returns its lease and whether the registration is new.
+    /// With an idempotency key, a retry returns the first response.
     @discardableResult
     public mutating func register(
         worker: String, timeToLive: Instant.Span, capacity: Int, labels: [String], key: String? = nil
@@ -146,7 +148,7 @@ extension ClusterClient {
         return (try answer.json().text("lease") ?? "", answer.status == 201)
     }
 
-    /// A worker goes, if it is known: what it has is ready for others.
+    /// Removes a worker if it is registered, which releases its tasks.
     public mutating func remove(worker: String) throws(ClientError) {
         var call = Call("DELETE", Call.path("/workers", worker))
         call.mayRepeat = true

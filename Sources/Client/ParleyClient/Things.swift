@@ -1,7 +1,7 @@
-// Queues, barriers and whatever else has a name that stands in a path.
+// Paths of queues, barriers and other named resources.
 
 extension Call {
-    /// The path of a named thing: the name is one segment, whatever is in it.
+    /// Returns the path of a named resource. The name is always encoded as a single segment.
     public static func path(_ collection: String, _ name: String, _ rest: String = "") -> String {
         let segment =
             switch name {

@@ -11,7 +11,7 @@ public final class TokenSource: Sendable {
         var rejectedAt: ContinuousClock.Instant?
     }
 
-    /// What became of a token that the cluster rejected.
+    /// The result of waiting for a rejected token to be replaced.
     enum Replacement { case found, pending, none }
 
     /// The absolute path of the file that holds the token, if there is one.

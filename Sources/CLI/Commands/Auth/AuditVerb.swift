@@ -1,27 +1,27 @@
-// Who changed what, and who was refused.
-
 import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
 import Primitives
 
-/// What a node has written down of who asked it for what.
+/// Shows a node's audit log.
 struct AuditVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "audit",
-        abstract: "Show who changed what, and who was refused.",
+        abstract: "Show the audit log of changes and rejected requests.",
         discussion: """
               parley audit --user alice
               parley audit --follow --endpoints http://127.0.0.1:9001
 
-            Each node has the requests that came to it: ask each of them. It keeps the newest in memory, and \
-            all in the file of parley serve --audit-log.
+            Each node records only the requests that it received, so query every node. It keeps the newest \
+            records in memory, and all of them in the file set by parley serve --audit-log.
             """)
-    @Option(help: ArgumentHelp("Only what this user asked for.", valueName: "name")) var user: String?
-    @Option(help: ArgumentHelp("The newest so many, up to 1000. (default: 100)", valueName: "number"))
+    @Option(help: ArgumentHelp("Only this user's requests.", valueName: "name")) var user: String?
+    @Option(
+        help: ArgumentHelp(
+            "The number of newest records to show, up to 1000. (default: 100)", valueName: "number"))
     var max: Int?
-    @Flag(help: "Go on with those that come.") var follow = false
+    @Flag(help: "Keep printing new records.") var follow = false
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 

@@ -1,27 +1,23 @@
-// How much somebody may use of each node, and how much may be stored where.
-
 import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
 import Primitives
 
-/// Limits of users.
 struct LimitVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "limit",
-        abstract: "How much each user may use of a node.",
+        abstract: "Manage per-user rate limits on each node.",
         discussion: """
               parley limit set batch --requests 100 --connections 20
               parley limit set '*' --requests 1000 --bytes 50MiB
               parley limit remove batch
 
-            The limits of * count for every user without his own, and for every address from which nobody \
-            known comes. What is refused is answered with 429 and Retry-After.
+            The limits of * apply to each user that has none of its own, and to each unauthenticated \
+            address. A request over a limit gets 429 with Retry-After.
             """,
         subcommands: [List.self, Change.self, Remove.self], defaultSubcommand: List.self)
 
-    /// Lists limits.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the limits.")
         @OptionGroup var page: PageOptions
@@ -32,17 +28,16 @@ struct LimitVerb: ParsableCommand {
         }
     }
 
-    /// Sets somebody's limits.
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Set a user's limits: what is not said is not limited.")
-        @Argument(help: "The user; * stands for all others.") var user: String
-        @Option(help: ArgumentHelp("Requests a second.", valueName: "number")) var requests: Int?
-        @Option(help: ArgumentHelp("Bytes a second, both ways together.", valueName: "size"))
+            commandName: "set", abstract: "Set a user's limits; omitted ones are unlimited.")
+        @Argument(help: "The user, or * for the default limits.") var user: String
+        @Option(help: ArgumentHelp("Requests per second.", valueName: "number")) var requests: Int?
+        @Option(help: ArgumentHelp("Bytes per second, sent plus received.", valueName: "size"))
         var bytes: ByteSize?
         @Option(help: ArgumentHelp("Open connections.", valueName: "number")) var connections: Int?
         @Option(help: ArgumentHelp("Streams.", valueName: "number")) var watches: Int?
-        @Option(help: ArgumentHelp("Requests that wait for something to happen.", valueName: "number"))
+        @Option(help: ArgumentHelp("Blocked requests, such as long polls.", valueName: "number"))
         var waiters: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -53,7 +48,7 @@ struct LimitVerb: ParsableCommand {
             ]
             guard limits.contains(where: { $0.1 != nil }) else {
                 throw CommandFailure.usage(
-                    "say what is limited, as in --requests 100; remove takes limits away")
+                    "specify a limit, such as --requests 100; to clear the limits, use remove")
             }
             let json = object { json in
                 for (name, most) in limits { if let most { json.field(name, most) } }
@@ -62,33 +57,31 @@ struct LimitVerb: ParsableCommand {
         }
     }
 
-    /// Takes limits away.
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Take a user's limits away.")
+        static let configuration = CommandConfiguration(abstract: "Remove a user's limits.")
         @Argument(help: "The user, or *.") var user: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/limits", user)), connection) }
     }
 }
 
-/// How much may be stored under a prefix.
 struct QuotaVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quota",
-        abstract: "How much may be stored under a prefix.",
+        abstract: "Manage storage quotas for key prefixes.",
         discussion: """
               parley quota set app/ --bytes 100MiB
               parley quota list
               parley quota remove app/
 
-            Keys and values count, history does not. What would store more is refused; deletions always pass.
+            Keys and values count towards a quota; history does not. Writes that would exceed it are \
+            rejected. Deletions are always allowed.
             """,
         subcommands: [List.self, Change.self, Remove.self], defaultSubcommand: List.self)
 
-    /// Lists quotas.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List the quotas, and what is used of them.")
+            abstract: "List the quotas and their usage.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -97,12 +90,12 @@ struct QuotaVerb: ParsableCommand {
         }
     }
 
-    /// Sets a quota.
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Say how much may be stored under a prefix.")
-        @Argument(help: "How the keys begin.") var prefix: String
-        @Option(help: ArgumentHelp("Keys and values together.", valueName: "size")) var bytes: ByteSize
+            commandName: "set", abstract: "Set the storage quota of a key prefix.")
+        @Argument(help: "The key prefix.") var prefix: String
+        @Option(help: ArgumentHelp("The total size of keys and values.", valueName: "size")) var bytes:
+            ByteSize
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             let path = Call.path("/auth/quotas", prefix)
@@ -110,10 +103,9 @@ struct QuotaVerb: ParsableCommand {
         }
     }
 
-    /// Takes a quota away.
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Take a quota away.")
-        @Argument(help: "How the keys begin.") var prefix: String
+        static let configuration = CommandConfiguration(abstract: "Remove a quota.")
+        @Argument(help: "The key prefix.") var prefix: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/quotas", prefix)), connection) }
     }

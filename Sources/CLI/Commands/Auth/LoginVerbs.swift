@@ -1,4 +1,4 @@
-// How a person comes to a token, and how a cluster comes to its first user.
+// Logging in, and creating a cluster's first user.
 
 import ArgumentParser
 import CLISupport
@@ -8,31 +8,31 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Shows a password once, for a token that is good for a time.
+/// Exchanges a password for a token that expires.
 struct LoginVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "login",
-        abstract: "Get a token for a user and a password.",
+        abstract: "Log in with a password and get a token.",
         discussion: """
               parley login alice --token-file ~/.parley-token
               export PARLEY_AUTH_TOKEN=$(parley login alice)
 
-            Asks for the password, or reads it from standard input. The token is written to the file, which \
-            nobody else can read, or printed.
+            Prompts for the password, or reads it from standard input. Writes the token to the file, which \
+            only its owner can read, or prints it.
             """)
     @Argument(help: "The user.") var user: String
-    @Option(help: ArgumentHelp("How long the token is good. (default: 12h)", valueName: "time"))
+    @Option(help: ArgumentHelp("The token's lifetime. (default: 12h)", valueName: "time"))
     var ttl: TimeSpan?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
         let environment = Environment.process
         let file = connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"]
-        // Neither is needed for this, nor has there to be a file.
+        // Logging in needs no credential, and the token file may not exist yet.
         var others = connection
         others.tokenFile = nil
         var client = try others.client(environment.withoutCredentials)
-        let password = try Terminal.readSecret("Password of \(user)")
+        let password = try Terminal.readSecret("Password for \(user)")
         func logIn(_ password: String) throws(ClientError) -> Answer {
             let json = object { json in
                 json.field("user", user)
@@ -54,10 +54,9 @@ struct LoginVerb: ParsableCommand {
     }
 }
 
-/// Ends the token that is in use.
 struct LogoutVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "logout", abstract: "End the token that is in use.")
+        commandName: "logout", abstract: "Revoke the current token.")
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
@@ -67,11 +66,11 @@ struct LogoutVerb: ParsableCommand {
     }
 }
 
-/// Whether users count at all.
+/// Manages authentication for the whole cluster.
 struct AuthVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "auth",
-        abstract: "Make the first administrator, and let only users in.",
+        abstract: "Create the first administrator, and enable or disable authentication.",
         discussion: """
               parley auth bootstrap --token-file ~/.parley-token
               parley auth enable --token-file ~/.parley-token
@@ -81,20 +80,18 @@ struct AuthVerb: ParsableCommand {
             Show.self, Bootstrap.self, Enable.self, Disable.self, Check.self,
         ], defaultSubcommand: Show.self)
 
-    /// Tells who asks.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show whether users count, and who is asking.")
+            abstract: "Show whether authentication is enabled, and the current user.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("GET", "/auth/whoami"), connection) }
     }
 
-    /// Makes the first user.
     struct Bootstrap: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Make the first administrator: its token is told once, and never ends.")
-        @Option(help: ArgumentHelp("What to call it.", valueName: "name")) var user = "root"
-        @Flag(help: "Ask for a password, too, or read it from standard input.") var password = false
+            abstract: "Create the first administrator. Its token is shown once and never expires.")
+        @Option(help: ArgumentHelp("The administrator's name.", valueName: "name")) var user = "root"
+        @Flag(help: "Also set a password, from a prompt or standard input.") var password = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -102,7 +99,7 @@ struct AuthVerb: ParsableCommand {
             var others = connection
             others.tokenFile = nil
             var client = try others.client(environment.withoutCredentials)
-            let secret = password ? try Terminal.readSecret("Password of \(user)") : nil
+            let secret = password ? try Terminal.readSecret("Password for \(user)") : nil
             let json = object { json in
                 json.field("user", user)
                 if let secret { json.field("password", secret.text) }
@@ -114,27 +111,24 @@ struct AuthVerb: ParsableCommand {
         }
     }
 
-    /// Lets only users in.
     struct Enable: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "From now on only users are let in.")
+        static let configuration = CommandConfiguration(abstract: "Require authentication.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try turn(true, connection) }
     }
 
-    /// Lets everybody in.
     struct Disable: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "From now on everybody may do everything, but for users and rights.")
+            abstract: "Disable authentication, except for managing users and permissions.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try turn(false, connection) }
     }
 
-    /// Asks whether something is allowed.
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Tell whether who asks may do something.")
+            abstract: "Check whether the current user has a permission.")
         @Argument(help: "read, write, watch, acquire or admin.") var action: String
-        @Argument(help: "As in kv:app/db, locks:deploy* or queues.") var resource: String
+        @Argument(help: "The resource, such as kv:app/db, locks:deploy* or queues.") var resource: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try show(
@@ -147,12 +141,12 @@ private func turn(_ isEnabled: Bool, _ connection: ClientOptions) throws(Command
     try show(Call("PUT", "/auth", query: [("enabled", "\(isEnabled)")], body: []), connection)
 }
 
-/// Writes a token into a file that only its owner can read, or prints it.
+/// Writes the response's token to a file that only its owner can read, or prints it.
 func keep(_ answer: Answer, _ file: String?, _ connection: ClientOptions) throws(CommandFailure) {
     if connection.json, file == nil { return printAnswer(answer.body) }
     let json = try calling { () throws(ClientError) in try answer.json() }
     guard let token = json.text("token") else {
-        throw CommandFailure(.failure, "\(answer.endpoint) told no token")
+        throw CommandFailure(.failure, "\(answer.endpoint) returned no token")
     }
     guard let file else { return Terminal.line(token) }
     try system("can't write \(file)") { () throws(SystemError) in
@@ -160,7 +154,7 @@ func keep(_ answer: Answer, _ file: String?, _ connection: ClientOptions) throws
     }
 }
 
-/// A JSON object as a body.
+/// Encodes a JSON object as a request body.
 func object(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
     var json = JSONWriter()
     json.beginObject()

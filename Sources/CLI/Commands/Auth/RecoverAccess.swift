@@ -3,8 +3,8 @@ import JSON
 import ParleyClient
 
 extension ClientOptions {
-    /// Makes somebody an administrator, and tells a new token of his, by what a node that runs on this
-    /// machine keeps in its data folder.
+    /// Gives a user the admin role and outputs a new token for it, using the recovery token in the data
+    /// directory of a running local node.
     package func makeAdministrator(_ user: String, by folder: String) throws(CommandFailure) {
         let environment = Environment.process
         var others = self

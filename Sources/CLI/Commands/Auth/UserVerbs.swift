@@ -1,25 +1,21 @@
-// Users, roles and tokens.
-
 import ArgumentParser
 import CLISupport
 import JSON
 import ParleyClient
 import Primitives
 
-/// Users.
 struct UserVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "user",
-        abstract: "Who there is, and with which roles.",
+        abstract: "Manage users and their roles.",
         discussion: """
               parley user set alice --role reader --role deployer --password
-              parley user set ci --role deployer        # comes in by tokens alone
+              parley user set ci --role deployer        # authenticates only by token
               parley user list
               parley user remove alice
             """,
         subcommands: [List.self, Show.self, Change.self, Remove.self], defaultSubcommand: List.self)
 
-    /// Lists users.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the users.")
         @OptionGroup var page: PageOptions
@@ -28,7 +24,6 @@ struct UserVerb: ParsableCommand {
         func run() throws { try list(Call("GET", "/auth/users"), as: .users, output, connection, page: page) }
     }
 
-    /// Shows a user.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a user.")
         @Argument(help: "The name.") var name: String
@@ -36,22 +31,21 @@ struct UserVerb: ParsableCommand {
         func run() throws { try show(Call("GET", Call.path("/auth/users", name)), connection) }
     }
 
-    /// Makes or changes a user.
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Make a user, or change one: what is not said stays.")
+            commandName: "set", abstract: "Create or update a user; omitted settings are unchanged.")
         @Argument(help: "The name.") var name: String
-        @Option(name: .customLong("role"), help: ArgumentHelp("A role; may come again.", valueName: "name"))
+        @Option(name: .customLong("role"), help: ArgumentHelp("A role; may be repeated.", valueName: "name"))
         var roles: [String] = []
-        @Flag(help: "Take all roles away.") var noRoles = false
-        @Flag(help: "Ask for a new password, or read it from standard input.") var password = false
+        @Flag(help: "Remove all roles.") var noRoles = false
+        @Flag(help: "Set a new password, from a prompt or standard input.") var password = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
             guard !noRoles || roles.isEmpty else {
                 throw CommandFailure.usage("--role and --no-roles exclude each other")
             }
-            let secret = password ? try Terminal.readSecret("New password of \(name)") : nil
+            let secret = password ? try Terminal.readSecret("New password for \(name)") : nil
             let json = object { json in
                 if let secret { json.field("password", secret.text) }
                 if noRoles || !roles.isEmpty { json.texts("roles", roles) }
@@ -60,31 +54,28 @@ struct UserVerb: ParsableCommand {
         }
     }
 
-    /// Removes a user.
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a user with all tokens.")
+        static let configuration = CommandConfiguration(abstract: "Remove a user and revoke its tokens.")
         @Argument(help: "The name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/users", name)), connection) }
     }
 }
 
-/// Roles.
 struct RoleVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "role",
-        abstract: "Which rights go together under a name.",
+        abstract: "Manage roles, which are named sets of permissions.",
         discussion: """
               parley role set app --allow read,write=kv:app/* --allow acquire=locks:app
               parley role set reader --allow read,watch=* --deny read=kv:secret/*
               parley role remove reader
 
-            The rights are read, write, watch, acquire and admin; what is denied counts more than what is \
-            allowed. The role admin is always there.
+            The permissions are read, write, watch, acquire and admin. A deny rule overrides an allow \
+            rule. The role admin is built in.
             """,
         subcommands: [List.self, Show.self, Change.self, Remove.self], defaultSubcommand: List.self)
 
-    /// Lists roles.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the roles.")
         @OptionGroup var page: PageOptions
@@ -93,7 +84,6 @@ struct RoleVerb: ParsableCommand {
         func run() throws { try list(Call("GET", "/auth/roles"), as: .roles, output, connection, page: page) }
     }
 
-    /// Shows a role.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a role.")
         @Argument(help: "The name.") var name: String
@@ -101,14 +91,13 @@ struct RoleVerb: ParsableCommand {
         func run() throws { try show(Call("GET", Call.path("/auth/roles", name)), connection) }
     }
 
-    /// Makes or replaces a role.
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Make a role, or give one other rights.")
+            commandName: "set", abstract: "Create a role, or replace its permissions.")
         @Argument(help: "The name.") var name: String
-        @Option(help: ArgumentHelp("Rights and what for; may come again.", valueName: "right,…=resource"))
+        @Option(help: ArgumentHelp("Permissions to grant; may be repeated.", valueName: "right,…=resource"))
         var allow: [String] = []
-        @Option(help: ArgumentHelp("What is denied all the same.", valueName: "right,…=resource"))
+        @Option(help: ArgumentHelp("Permissions to deny, overriding --allow.", valueName: "right,…=resource"))
         var deny: [String] = []
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -135,20 +124,18 @@ struct RoleVerb: ParsableCommand {
         }
     }
 
-    /// Removes a role.
     struct Remove: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Remove a role that nobody has.")
+        static let configuration = CommandConfiguration(abstract: "Remove a role that is not in use.")
         @Argument(help: "The name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/roles", name)), connection) }
     }
 }
 
-/// Tokens.
 struct TokenVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",
-        abstract: "By what programs are recognised.",
+        abstract: "Manage access tokens.",
         discussion: """
               parley token create --name backup --ttl 720h
               parley token create --user ci --prefix kv:app/ > ci-token
@@ -157,10 +144,9 @@ struct TokenVerb: ParsableCommand {
         subcommands: [List.self, Create.self, Revoke.self, MakeAlias.self, EndAlias.self],
         defaultSubcommand: List.self)
 
-    /// Lists tokens.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "List one's own tokens, or all for who may see users; never their secrets.")
+            abstract: "List your tokens, or all tokens if you may read users. Secrets are never shown.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -178,15 +164,15 @@ struct TokenVerb: ParsableCommand {
     }
 
     struct CreateOptions: ParsableArguments {
-        @Option(help: ArgumentHelp("What to call it.", valueName: "text")) var name: String?
-        @Option(help: ArgumentHelp("Whose it is, if not one's own.", valueName: "name")) var user: String?
+        @Option(help: ArgumentHelp("The token's name.", valueName: "text")) var name: String?
+        @Option(help: ArgumentHelp("The token's user. (default: you)", valueName: "name")) var user: String?
         @Option(
             name: .customLong("role"),
-            help: ArgumentHelp("The only role it has; may come again.", valueName: "name"))
+            help: ArgumentHelp("Restrict the token to this role; may be repeated.", valueName: "name"))
         var roles: [String] = []
-        @Option(help: ArgumentHelp("The only things that it is for, as in kv:app/.", valueName: "resource"))
+        @Option(help: ArgumentHelp("Restrict the token to a prefix, such as kv:app/.", valueName: "resource"))
         var prefix: String?
-        @Option(help: ArgumentHelp("How long it is good; for ever if not said.", valueName: "time"))
+        @Option(help: ArgumentHelp("The token's lifetime. (default: unlimited)", valueName: "time"))
         var ttl: TimeSpan?
 
         func createToken(_ connection: ClientOptions) throws {
@@ -207,7 +193,7 @@ struct TokenVerb: ParsableCommand {
 
     struct Revoke: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Revoke a token immediately.")
-        @Argument(help: "Its id, as the list tells.") var id: String
+        @Argument(help: "The token's id, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/tokens", id)), connection) }
     }
@@ -225,7 +211,7 @@ struct TokenVerb: ParsableCommand {
 
     struct EndAlias: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
-        @Argument(help: "Its id, as the list tells.") var id: String
+        @Argument(help: "The token's id, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/auth/tokens", id)), connection) }
     }

@@ -5,14 +5,13 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Shows all nodes.
 struct StatusCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show every node's state, as it sees itself.",
+        abstract: "Show the state that each node reports.",
         discussion: """
-            Asks the endpoints and all members that they know, each on its own. Exits with 5 \
-            if none answers, and with 1 if a node does not.
+            Queries each endpoint and each member that the endpoints know. Exits with 5 if no node \
+            responds, and with 1 if only some do.
             """)
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -24,7 +23,7 @@ struct StatusCommand: ParsableCommand {
         let silent = nodes.filter { $0.report == nil }
         guard silent.isEmpty else {
             let names = silent.map { "\($0.name.isEmpty ? $0.endpoint.url : $0.name) (\($0.failure ?? ""))" }
-            throw CommandFailure(.failure, "no answer from \(names.joined(separator: ", "))")
+            throw CommandFailure(.failure, "no response from \(names.joined(separator: ", "))")
         }
     }
 
@@ -34,7 +33,7 @@ struct StatusCommand: ParsableCommand {
         ]
         for node in nodes {
             guard let report = node.report else {
-                rows.append([node.name.isEmpty ? "?" : node.name, node.endpoint.url, "no answer"])
+                rows.append([node.name.isEmpty ? "?" : node.name, node.endpoint.url, "no response"])
                 continue
             }
             func number(_ value: UInt64?) -> String { value.map { "\($0)" } ?? "-" }
@@ -85,7 +84,7 @@ struct StatusCommand: ParsableCommand {
     }
 }
 
-/// Shows the members. The leader is asked for what it alone knows, whichever node answers first.
+/// Shows the members. Replication progress is fetched from the leader, whichever node responds first.
 func showMembers(_ connection: ClientOptions) throws {
     var client = try connection.client()
     let members = try calling { () throws(ClientError) in try client.members() }
@@ -111,7 +110,6 @@ func showMembers(_ connection: ClientOptions) throws {
     Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
 }
 
-/// Shows who leads.
 struct LeaderCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leader", abstract: "Print the leader's name, URL and term.",
@@ -127,14 +125,17 @@ struct LeaderCommand: ParsableCommand {
     }
 }
 
-/// Moves leadership.
 struct Transfer: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Hand leadership to another member.",
+        abstract: "Transfer leadership to another member.",
         discussion:
-            "Without a name, to the one whose log is furthest along. Returns when the new leader leads.")
+            """
+            Without a name, picks the member with the most up-to-date log. Returns once that member is the \
+            leader.
+            """
+    )
 
-    @Argument(help: ArgumentHelp("The member to lead.", valueName: "name")) var to: String?
+    @Argument(help: ArgumentHelp("The new leader.", valueName: "name")) var to: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {

@@ -5,18 +5,17 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Tells what is wrong.
 struct DoctorVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Tell what is wrong with the cluster, and what to do next.",
+        abstract: "Diagnose cluster problems and suggest next steps.",
         discussion: """
-            The first endpoint that answers asks all nodes, within two seconds and without a quorum. The \
-            worst comes first, each with its figures, what it does to clients, and a command to go on with. \
-            What could not be learnt is told at the end.
+            The first endpoint that responds queries all nodes. This takes at most two seconds and needs \
+            no quorum. Findings are sorted by severity, each with its evidence, its effect on clients and \
+            a suggested command. Anything that could not be checked is listed at the end.
 
-            Exits with 1 if something is wrong, and with 0 if there are no more than notices. With --json \
-            the answer of GET /doctor.
+            Exits with 1 if there is a problem, and with 0 if there are only notices or no findings. With \
+            --json, prints the response of GET /doctor.
             """)
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -25,7 +24,7 @@ struct DoctorVerb: ParsableCommand {
         var client = try connection.client()
         let answer = try calling { () throws(ClientError) in try client.succeed(Call("GET", "/doctor")) }
         guard let report = Report(parsing: answer.body) else {
-            throw CommandFailure(.failure, "the node's answer to GET /doctor makes no sense")
+            throw CommandFailure(.failure, "the response to GET /doctor is malformed")
         }
         if connection.json { printAnswer(answer.body) } else { show(report) }
         let wrong = report.findings.filter { $0.severity < .notice }
@@ -44,7 +43,7 @@ struct DoctorVerb: ParsableCommand {
                 "\(finding.severity.rawValue): \(finding.detail) (\(finding.code))", "    \(finding.effect)",
                 facts.isEmpty ? nil : "    \(facts.joined(separator: ", "))", "    $ \(finding.next)", "",
             ]
-            // Names and reasons are those of clients.
+            // Names and reasons may come from clients, so escape them.
             for line in lines.compactMap({ $0 }) { Terminal.line(Terminal.printable(line.rawBytes)) }
         }
         for text in report.unknown { Terminal.line("not known: \(Terminal.printable(text.rawBytes))") }

@@ -4,11 +4,10 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Faults on purpose.
 struct FaultVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "fault",
-        abstract: "Make links and disks bad, separate nodes, have them stand still.",
+        abstract: "Inject faults: degrade links and disks, partition or pause nodes.",
         discussion: """
               parley fault link n1 '*' --drop 0.3 --delay 20ms..200ms --ttl 60s
               parley fault partition n1 / n2,n3 --ttl 30s
@@ -17,33 +16,35 @@ struct FaultVerb: ParsableCommand {
               parley fault list
               parley fault heal
 
-            Nodes take faults only if they were started with --enable-faults. All of them are told, and \
-            each fault heals by itself when its time is over.
+            Nodes accept faults only if they were started with --enable-faults. Each fault is sent to all \
+            nodes, and heals automatically when it expires.
             """,
         subcommands: [LinkFault.self, Cut.self, Pause.self, SlowDisk.self, Show.self, Heal.self],
         defaultSubcommand: Show.self)
 
-    /// Makes a link bad.
     struct LinkFault: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "link", abstract: "Lose, delay, double or block what one node sends to another.")
-        @Argument(help: "The node that sends; '*' is every node.") var from: String
-        @Argument(help: "The node that receives; '*' is every node.") var to: String
-        @Option(help: ArgumentHelp("How likely a message is lost.", valueName: "0…1")) var drop: Double?
+            commandName: "link",
+            abstract: "Drop, delay, duplicate or block messages from one node to another.")
+        @Argument(help: "The sending node, or '*' for every node.") var from: String
+        @Argument(help: "The receiving node, or '*' for every node.") var to: String
+        @Option(help: ArgumentHelp("The probability of dropping a message.", valueName: "0…1")) var drop:
+            Double?
         @Option(
-            help: ArgumentHelp("How much later messages arrive: 50ms, or 20ms..200ms.", valueName: "time"))
+            help: ArgumentHelp("The added delay: 50ms, or 20ms..200ms.", valueName: "time"))
         var delay: DelayRange?
         @Option(
-            help: ArgumentHelp("How delays are spread: uniform, normal or pareto.", valueName: "distribution")
+            help: ArgumentHelp(
+                "The delay distribution: uniform, normal or pareto.", valueName: "distribution")
         )
         var dist: String?
-        @Option(help: ArgumentHelp("How likely a message arrives twice.", valueName: "0…1"))
+        @Option(help: ArgumentHelp("The probability of duplicating a message.", valueName: "0…1"))
         var duplicate: Double?
-        @Option(help: ArgumentHelp("How likely later messages overtake one.", valueName: "0…1"))
+        @Option(help: ArgumentHelp("The probability of reordering a message.", valueName: "0…1"))
         var reorder: Double?
-        @Flag(help: "Lose all messages.") var block = false
-        @Option(help: ArgumentHelp("What chance depends on.", valueName: "number")) var seed: UInt64?
-        @Option(help: ArgumentHelp("When the fault heals by itself, up to 10m.", valueName: "time"))
+        @Flag(help: "Drop all messages.") var block = false
+        @Option(help: ArgumentHelp("The random seed.", valueName: "number")) var seed: UInt64?
+        @Option(help: ArgumentHelp("How long the fault lasts, up to 10m.", valueName: "time"))
         var ttl: TimeSpan
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -53,7 +54,7 @@ struct FaultVerb: ParsableCommand {
                 throw ValidationError("--\(name) \(likelihood): it must be from 0 to 1")
             }
             guard dist == nil || delay != nil else {
-                throw ValidationError("--dist means something only with --delay")
+                throw ValidationError("--dist needs --delay")
             }
         }
 
@@ -80,21 +81,21 @@ struct FaultVerb: ParsableCommand {
         }
     }
 
-    /// Separates nodes.
     struct Cut: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "partition",
-            abstract: "Separate groups of nodes, or cut one direction.",
+            abstract: "Partition groups of nodes, in both directions or in one.",
             discussion: """
                   parley fault partition n1 / n2,n3 --ttl 30s
                   parley fault partition n1 / n2 --one-way --ttl 30s
 
-                Nodes that are named nowhere are one more group.
+                Nodes that are not listed form one more group.
                 """)
-        @Argument(help: "Groups with / between them, nodes with commas.") var groups: [String]
-        @Option(help: ArgumentHelp("Nodes that reach everybody.", valueName: "node,…")) var bridge: String?
-        @Flag(help: "The first group does not reach the second one, but is reached by it.") var oneWay = false
-        @Option(help: ArgumentHelp("When it heals by itself, up to 10m.", valueName: "time"))
+        @Argument(help: "Groups separated by /, each a comma-separated list of nodes.") var groups: [String]
+        @Option(help: ArgumentHelp("Nodes that can reach all groups.", valueName: "node,…")) var bridge:
+            String?
+        @Flag(help: "Block only messages from the first group to the second.") var oneWay = false
+        @Option(help: ArgumentHelp("How long the partition lasts, up to 10m.", valueName: "time"))
         var ttl: TimeSpan
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -139,9 +140,8 @@ struct FaultVerb: ParsableCommand {
         }
     }
 
-    /// Has a node stand still.
     struct Pause: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Have a node stand still.")
+        static let configuration = CommandConfiguration(abstract: "Pause a node.")
         @Argument(help: "The node.") var node: String
         @Option(help: ArgumentHelp("How long, up to 60s.", valueName: "time")) var `for`: TimeSpan
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -152,13 +152,12 @@ struct FaultVerb: ParsableCommand {
         }
     }
 
-    /// Makes a node's disk slow.
     struct SlowDisk: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "disk", abstract: "Have whatever a node writes take longer.")
+            commandName: "disk", abstract: "Delay a node's disk writes.")
         @Argument(help: "The node.") var node: String
-        @Option(help: ArgumentHelp("How much longer, up to 10s.", valueName: "time")) var delay: TimeSpan
-        @Option(help: ArgumentHelp("When the disk is well again by itself, up to 10m.", valueName: "time"))
+        @Option(help: ArgumentHelp("The added delay, up to 10s.", valueName: "time")) var delay: TimeSpan
+        @Option(help: ArgumentHelp("How long the fault lasts, up to 10m.", valueName: "time"))
         var ttl: TimeSpan
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -168,18 +167,16 @@ struct FaultVerb: ParsableCommand {
         }
     }
 
-    /// Lists the faults.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "Show the faults that act, and what they did.")
+            commandName: "list", abstract: "List the active faults and their hit counts.")
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try list(Call("GET", "/faults"), as: .faults, output, connection) }
     }
 
-    /// Ends faults.
     struct Heal: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "End a fault, or all of them.")
+        static let configuration = CommandConfiguration(abstract: "Remove one fault, or all of them.")
         @Argument(help: "The fault's id. (default: all)") var id: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -190,7 +187,7 @@ struct FaultVerb: ParsableCommand {
     }
 }
 
-/// A delay, or the least and the greatest one: `50ms`, `20ms..200ms`.
+/// A fixed delay or a range of delays: `50ms`, `20ms..200ms`.
 struct DelayRange: ExpressibleByArgument, Equatable {
     var least: Instant.Span
     var greatest: Instant.Span

@@ -5,21 +5,20 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// The members: who there is, and who is to be.
 struct Members: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show the members, or change who belongs to the cluster.",
+        abstract: "Show or change the cluster's membership.",
         discussion: """
               parley members
               parley members remove n1
               parley members set n1 n2 n4 --dry-run
 
-            A node that is to join is started with parley serve --join, which admits it. Whoever is to have \
-            a vote has it once it holds everything; WANTED shows what is left of a change.
+            Start a new node with parley serve --join, which adds it as a member. A new voter gets its \
+            vote once it has caught up. The WANTED column shows pending changes.
 
-            A change waits until it is committed. If it is still pending after --timeout, or after \
-            --wait, the command says what it waits for and exits with 5; the change continues. Only add, \
-            and any change with --wait 0s, exit with 0 while the change is pending.
+            A change waits until it is committed. If it is still pending after --timeout or --wait, the \
+            command prints what it is waiting for and exits with 5; the change continues. Only add, and \
+            any change with --wait 0s, exit with 0 while the change is pending.
             """,
         subcommands: [Add.self, Remove.self, Promote.self, Demote.self, Move.self, Choose.self])
 
@@ -27,14 +26,13 @@ struct Members: ParsableCommand {
 
     func run() throws { try showMembers(connection) }
 
-    /// Admits a member.
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Admit a member by hand: parley serve --join does it by itself.")
-        @Argument(help: "Its name.") var name: String
-        @Argument(help: "Where the other nodes reach it.") var url: String
-        @Flag(help: "It only keeps a copy, and has no vote.") var learner = false
-        @Option(help: ArgumentHelp("The member that goes once this one has its vote.", valueName: "name"))
+            abstract: "Add a member manually; parley serve --join does this automatically.")
+        @Argument(help: "The member's name.") var name: String
+        @Argument(help: "The member's peer URL.") var url: String
+        @Flag(help: "Add it as a non-voting learner.") var learner = false
+        @Option(help: ArgumentHelp("The member to remove once the new one is a voter.", valueName: "name"))
         var replace: String?
         @OptionGroup var options: MemberChangeOptions
 
@@ -50,40 +48,36 @@ struct Members: ParsableCommand {
         }
     }
 
-    /// Sends a member away.
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove a member. After exit code 0 its machine can be switched off.")
-        @Argument(help: "Its name.") var name: String
+        @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
         func run() throws { try options.send(Call("DELETE", Call.path("/members", name))) }
     }
 
-    /// Gives a learner a vote.
     struct Promote: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Give a learner a vote.")
-        @Argument(help: "Its name.") var name: String
+        static let configuration = CommandConfiguration(abstract: "Promote a learner to voter.")
+        @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
         func run() throws { try options.send(Call("POST", Call.path("/members", name, "/promote"))) }
     }
 
-    /// Takes a voter's vote.
     struct Demote: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take a voter's vote: it goes on to keep a copy.")
-        @Argument(help: "Its name.") var name: String
+            abstract: "Demote a voter to learner.")
+        @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
         func run() throws { try options.send(Call("POST", Call.path("/members", name, "/demote"))) }
     }
 
-    /// Tells the others where a member is.
     struct Move: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Say where the others reach a member from now on.")
-        @Argument(help: "Its name.") var name: String
+            abstract: "Change a member's peer URL.")
+        @Argument(help: "The member's name.") var name: String
         @Argument(help: "The new URL.") var url: String
         @OptionGroup var options: MemberChangeOptions
 
@@ -96,12 +90,11 @@ struct Members: ParsableCommand {
         }
     }
 
-    /// Says who belongs to the cluster.
     struct Choose: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Say who belongs to the cluster: all others go.")
-        @Argument(help: "The names of those who stay.") var names: [String]
-        @Flag(help: "Only show what would change, and how many may fail on the way.") var dryRun = false
+            commandName: "set", abstract: "Set the list of members, removing all others.")
+        @Argument(help: "The names of the members to keep.") var names: [String]
+        @Flag(help: "Only show the planned changes and the fault tolerance during them.") var dryRun = false
         @OptionGroup var options: MemberChangeOptions
 
         func run() throws {

@@ -6,14 +6,14 @@ package import ParleyClient
 import Platform
 import Primitives
 
-/// Has a node write a backup, and fetches it piece by piece.
+/// Creates a snapshot on a node and downloads it in chunks.
 package struct TakeBackup: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "take", abstract: "Save everything in one file (also without the word take).")
+        commandName: "take", abstract: "Save a backup to a file (the default subcommand).")
 
-    @Argument(help: "The file, which gets its name when it is whole; - for standard output.")
+    @Argument(help: "The output file, which appears once it is complete; - for standard output.")
     var file: String
-    @Flag(help: "Take what a node has, though nobody can say whether it is the newest: without a quorum.")
+    @Flag(help: "Back up a node's local state without a quorum; it may be out of date.")
     var stale = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -32,13 +32,13 @@ package struct TakeBackup: ParsableCommand {
         throw .usage("a backup is binary: redirect standard output, or name a file")
     }
 
-    /// Has a node write a backup, and brings it into a file, which gets its name when it is whole.
+    /// Creates a snapshot on a node and downloads it to a file, which appears once it is complete.
     package static func save(
         _ file: String, stale: Bool, _ client: inout ClusterClient<CurlTransport>,
         telling progress: Progress = Progress()
     ) throws -> (size: UInt64, revision: UInt64, answer: Answer) {
         var make = Call("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
-        // The newest one is taken twice, at worst.
+        // At worst, a retry takes the newest snapshot twice.
         make.mayRepeat = true
         var progress = progress
         defer { progress.end() }
@@ -47,7 +47,10 @@ package struct TakeBackup: ParsableCommand {
         }
         let json = try calling { () throws(ClientError) in try answer.json() }
         guard let id = json.text("id"), let size = json.number("size"), let revision = json.number("revision")
-        else { throw CommandFailure(.failure, "\(answer.endpoint) did not say which snapshot it has made") }
+        else {
+            throw CommandFailure(
+                .failure, "the response of \(answer.endpoint) does not identify the snapshot")
+        }
         let purpose = "cannot write \(Terminal.printable(file.rawBytes))"
         var output = try system(purpose) { () throws(SystemError) in try OutputFile(file) }
         var (offset, checksum) = (UInt64(0), UInt32(0))
@@ -66,7 +69,7 @@ package struct TakeBackup: ParsableCommand {
         return (size, revision, answer)
     }
 
-    /// The next bytes; a node that fails is asked again for a while, and goes on where it was.
+    /// Downloads the chunk at `offset`, retrying a few times if the node fails.
     private static func piece(
         of id: String, from offset: UInt64, at endpoint: Endpoint,
         _ client: inout ClusterClient<CurlTransport>

@@ -5,16 +5,16 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// What the algorithms are.
 struct SpecVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "spec",
-        abstract: "Show the algorithms: local states, guarded steps, messages.",
+        abstract: "Show the algorithms' states, transitions and messages.",
         discussion: """
               parley spec
               parley spec raft
 
-            It is made of the types that the running code switches over. With --json as GET /spec has it.
+            The specification is generated from the types that the running code uses. With --json, prints \
+            the response of GET /spec.
             """)
     @Argument(help: "Only this algorithm.") var algorithm: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -60,23 +60,23 @@ struct SpecVerb: ParsableCommand {
     }
 }
 
-/// The steps that a node's algorithms take.
 struct TransitionsVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "transitions",
-        abstract: "Show each step of a node's algorithms, with its cause.",
+        abstract: "Show a node's state transitions and their causes.",
         discussion: """
               parley transitions --algorithm raft
               parley transitions --follow --endpoints http://127.0.0.1:9001
 
-            Roles and terms, suspicions, links, clocks, leases, locks, elections and semaphores; parley spec \
-            explains them. Each node has its own. With --json the lines of GET /transitions as they come.
+            Covers roles and terms, suspicions, links, clocks, leases, locks, elections and semaphores; \
+            parley spec explains them. Each node keeps its own log. With --json, prints the lines of GET \
+            /transitions unchanged.
             """)
-    @Option(help: "Only those of this algorithm, as in raft.") var algorithm: String?
-    @Option(help: "Only those of this node, lease or lock.") var subject: String?
-    @Option(help: ArgumentHelp("Only those after this one.", valueName: "id")) var after: String?
-    @Option(help: ArgumentHelp("End after so many.", valueName: "number")) var max: Int?
-    @Flag(help: "Go on with those that come.") var follow = false
+    @Option(help: "Only transitions of this algorithm, such as raft.") var algorithm: String?
+    @Option(help: "Only transitions of this node, lease or lock.") var subject: String?
+    @Option(help: ArgumentHelp("Only transitions after this one.", valueName: "id")) var after: String?
+    @Option(help: ArgumentHelp("Exit after this many transitions.", valueName: "number")) var max: Int?
+    @Flag(help: "Keep printing new transitions.") var follow = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func validate() throws {

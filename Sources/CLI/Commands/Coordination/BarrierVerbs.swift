@@ -3,7 +3,6 @@ import CLISupport
 import ParleyClient
 import Primitives
 
-/// Barriers, at which parties wait for each other.
 struct BarrierVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "barrier",
@@ -11,22 +10,21 @@ struct BarrierVerb: ParsableCommand {
         discussion: """
               parley barrier arrive start --member w1 --parties 3 --wait 60s && ./start-work
 
-            arrive and leave exit with 1 if the wait was over before all had come; the arrival \
-            stays, and arriving again as the same member waits on.
+            arrive and leave exit with 1 if the wait times out before all parties are there. The arrival \
+            stays recorded, and arriving again as the same member resumes the wait.
             """,
         subcommands: [
             Arrive.self, Leave.self, Show.self, Configure.self, Reset.self, Remove.self,
         ])
 
-    /// Arrives at a barrier.
     struct Arrive: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Arrive, and wait until all have arrived.")
         @Argument(help: "The barrier.") var barrier: String
         @Option(help: "The party's name.") var member: String
-        @Option(help: "How many have to arrive: makes the barrier.") var parties: Int?
+        @Option(help: "The number of parties; creates the barrier if needed.") var parties: Int?
         @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: TimeSpan?
-        @Option(help: ArgumentHelp("The lease whose end breaks the barrier.", valueName: "id"))
+        @Option(help: ArgumentHelp("Break the barrier when this lease ends.", valueName: "id"))
         var lease: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -39,7 +37,6 @@ struct BarrierVerb: ParsableCommand {
         }
     }
 
-    /// Leaves a barrier.
     struct Leave: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Leave, and wait until all have left.")
@@ -55,7 +52,6 @@ struct BarrierVerb: ParsableCommand {
         }
     }
 
-    /// Shows a barrier, or all.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a barrier, or all of them.")
         @Argument(help: "The barrier.") var barrier: String?
@@ -68,14 +64,14 @@ struct BarrierVerb: ParsableCommand {
         }
     }
 
-    /// Makes or configures a barrier.
     struct Configure: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Make or configure a barrier.")
+            commandName: "set", abstract: "Create or configure a barrier.")
         @Argument(help: "The barrier.") var barrier: String
-        @Option(help: "How many have to arrive.") var parties: Int
-        @Option(help: ArgumentHelp("Deleted when unused for so long.", valueName: "time")) var ttl: TimeSpan?
-        @Flag(help: "Stays open once all have arrived.") var once = false
+        @Option(help: "The number of parties.") var parties: Int
+        @Option(help: ArgumentHelp("Delete the barrier after this idle time.", valueName: "time")) var ttl:
+            TimeSpan?
+        @Flag(help: "Keep the barrier open once all parties have arrived.") var once = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -85,17 +81,15 @@ struct BarrierVerb: ParsableCommand {
         }
     }
 
-    /// Begins a new generation.
     struct Reset: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Begin anew; whoever waits is told that the barrier broke.")
+            abstract: "Start a new generation; waiting parties see a broken barrier.")
         @Argument(help: "The barrier.") var barrier: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws { try show(Call("POST", Call.path("/barriers", barrier, "/reset")), connection) }
     }
 
-    /// Deletes a barrier.
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a barrier.")
@@ -106,10 +100,10 @@ struct BarrierVerb: ParsableCommand {
     }
 }
 
-/// Makes a call that waits for others and prints the answer; fails if they did not come in time.
+/// Sends a blocking barrier request and prints the response. Fails if the wait times out.
 private func meet(_ call: Call, _ wait: TimeSpan?, _ connection: ClientOptions) throws(CommandFailure) {
     var client = try connection.client(waiting: wait?.span ?? .zero)
     let answer = try calling { () throws(ClientError) in try client.succeed(call) }
     printAnswer(answer.body)
-    if answer.status == 202 { throw CommandFailure(.failure, "not all have come") }
+    if answer.status == 202 { throw CommandFailure(.failure, "timed out waiting for the other parties") }
 }

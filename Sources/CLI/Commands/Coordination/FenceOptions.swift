@@ -1,15 +1,16 @@
 import ArgumentParser
 
-/// The fences of a write.
+/// The fencing tokens of a write.
 struct FenceOptions: ParsableArguments {
     @Option(
         name: .customLong("fence"),
         help: ArgumentHelp(
-            "Only while this lock is held with this token; may be given up to 16 times. Also "
-                + "elections/name:token and semaphores/name:token. Names are written as in a URL's path.",
+            "Write only while this lock is held with this token; may be given up to 16 times. Also "
+                + "accepts elections/name:token and semaphores/name:token. Names are encoded as in a URL "
+                + "path.",
             valueName: "name:token"))
     var fences: [String] = []
 
-    /// As the parameter `fence` takes them; nil if there are none.
+    /// The value of the `fence` query parameter; nil if there are no fences.
     var list: String? { fences.isEmpty ? nil : fences.joined(separator: ",") }
 }

@@ -1,5 +1,5 @@
-// A membership that lasts for as long as this program runs, and survives the death of any node: its lease is
-// renewed, and the next assignment asked for, at whichever node answers.
+// A group membership that lasts while this program runs. It survives the failure of any node, because lease
+// renewals and assignment polls fail over.
 
 import ArgumentParser
 import CLISupport
@@ -9,7 +9,7 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// A member of a group that this program is.
+/// This process's membership of a group.
 struct GroupMembership: ~Copyable {
     private let path: String
     private let worker: String
@@ -17,20 +17,21 @@ struct GroupMembership: ~Copyable {
     private let timeToLive: Instant.Span
     private let signals: SignalSource
     private var client: ClusterClient<CurlTransport>
-    /// That of the last assignment that it has printed.
+    /// The generation of the last printed assignment.
     private var generation: UInt64 = 0
-    /// When it asked to renew its lease, and that was done.
+    /// When the last successful lease renewal was sent.
     private var renewed: Instant
-    /// When it last asked what it owns, and was told.
+    /// When the last successful assignment poll was sent.
     private var looked: Instant
-    /// For how long it may go on with what it is to give up, perhaps since right after it looked.
+    /// How long the member may keep working on a revoked partition. The revocation may have happened right
+    /// after the last poll.
     private var revocation = Instant.Span.zero
     /// Whether another process has taken over the name.
     private var isFenced = false
 
-    /// Joins, prints what the member owns, and keeps the membership.
+    /// Joins the group, prints the member's assignments, and keeps the membership alive.
     static func run(_ call: Call, path: String, worker: String, _ connection: ClientOptions) throws {
-        let signals = try system("cannot take signals") { () throws(SystemError) in
+        let signals = try system("cannot set up signal handling") { () throws(SystemError) in
             try SignalSource([.terminate, .interrupt, .hangUp])
         }
         var client = try connection.client()
@@ -52,7 +53,7 @@ struct GroupMembership: ~Copyable {
         }
         guard let json = try? JSONValue(parsing: answer.body), let lease = json.text("lease"),
             let milliseconds = json.number("ttl_ms")
-        else { throw CommandFailure(.failure, "the answer makes no sense") }
+        else { throw CommandFailure(.failure, "the response is malformed") }
         var membership = GroupMembership(
             path, worker, lease, .milliseconds(Int(milliseconds)), since: asked, signals,
             ClusterClient(endpoints: client.endpoints, timeout: client.timeout, carrier: CurlTransport()))
@@ -60,7 +61,7 @@ struct GroupMembership: ~Copyable {
         try membership.keep(first)
     }
 
-    /// The lease of a member that has this name already.
+    /// Returns the lease of an existing member with this name.
     private static func lease(
         of worker: String, in path: String, _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> String? {
@@ -80,14 +81,14 @@ struct GroupMembership: ~Copyable {
         self.client = client
     }
 
-    /// Prints each new assignment until the program is interrupted, and leaves then. Throws when the
-    /// membership has ended, or may have.
+    /// Prints each new assignment until the program is interrupted, then leaves the group. Throws if the
+    /// membership has ended or may have ended.
     private mutating func keep(_ first: [UInt8]?) throws {
         var news = first
         var outage = OutageReporter()
         while !isFenced, signals.next() == nil {
-            // When nobody reads any more, whoever worked on the partitions is gone. When the news can't be
-            // written for another reason they may still work, and the member's time runs out.
+            // A closed pipe means that the consumer of the partitions is gone, so leave. After any other
+            // write error it may still be working, so throw and let the membership expire.
             if let line = news, try !Terminal.offer(withLineEnd(line)) { break }
             news = nil
             do throws(ClientError) {
@@ -102,7 +103,7 @@ struct GroupMembership: ~Copyable {
                 outage.succeeded()
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
-                // It may have been told to give something up right after it looked.
+                // A partition may have been revoked right after the last poll.
                 guard Clock.now() < min(renewed + timeToLive, looked + revocation) else {
                     throw CommandFailure(error)
                 }
@@ -111,14 +112,14 @@ struct GroupMembership: ~Copyable {
             }
         }
         guard !isFenced else {
-            throw CommandFailure(.notFound, "another process has joined as \(worker): all work has to stop")
+            throw CommandFailure(.notFound, "another process has joined as \(worker): all work must stop")
         }
         // Leaving by name could remove a successor.
         _ = try calling { () throws(ClientError) in try client.revoke(lease: lease) }
     }
 
-    /// Asks what it owns; nil if that is nothing new. With a wait, in milliseconds, it is answered as soon
-    /// as that changes.
+    /// Polls for the assignment; nil if it is unchanged. With `wait`, in milliseconds, the node responds as
+    /// soon as it changes.
     private mutating func look(wait: Int64?) throws(ClientError) -> [UInt8]? {
         let asked = Clock.now()
         let call = Call(
@@ -134,7 +135,7 @@ struct GroupMembership: ~Copyable {
         guard !isFenced else { return nil }
         looked = asked
         self.revocation = .milliseconds(Int(revocation))
-        // Leaves time for another node to be asked before all work has to stop.
+        // Leave time to try another node before all work must stop.
         client.timeout = .milliseconds(Int(min(timeToLive.milliseconds, Int64(revocation)) / 3))
         guard next > generation else { return nil }
         generation = next

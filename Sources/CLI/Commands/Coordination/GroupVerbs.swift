@@ -3,20 +3,19 @@ import CLISupport
 import ParleyClient
 import Primitives
 
-/// What can be done with groups.
 struct GroupCommands: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
-        abstract: "Partitions with one owner at a time, shared out among the members of a group.",
+        abstract: "Distribute partitions among the members of a group, with one owner each.",
         discussion: """
               parley group create g --partitions 64
-              parley group join g w1 --hold   a line with each new assignment
-              parley group sync g w1 817      I have stopped what is not in generation 817
+              parley group join g w1 --hold   print each new assignment
+              parley group sync g w1 817      acknowledge generation 817
               parley group show g
 
-            A partition that is to go to another member is first missing from its owner's \
-            assignment, and goes on when the owner has said sync, has left, or is gone. Who is no \
-            member any more stops all its work.
+            A partition that is moving is first removed from its owner's assignment. It is reassigned once \
+            the owner has run sync, has left, or has expired. A process that is no longer a member must \
+            stop all its work.
             """,
         subcommands: [
             GroupCreate.self, GroupList.self, GroupShow.self, GroupJoin.self, GroupAssignmentVerb.self,
@@ -24,20 +23,19 @@ struct GroupCommands: ParsableCommand {
         ])
 }
 
-/// Makes or changes a group.
 struct GroupCreate: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Make a group, or change what is said of it.")
+        commandName: "create", abstract: "Create a group, or update the given settings.")
 
-    @Argument(help: "Its name.") var name: String
-    @Option(help: ArgumentHelp("How many partitions, 64 if not said.", valueName: "number"))
+    @Argument(help: "The group's name.") var name: String
+    @Option(help: ArgumentHelp("The number of partitions. (default: 64)", valueName: "number"))
     var partitions: Int?
     @Option(
-        help: ArgumentHelp("sticky (if not said), consistent_hash or round_robin.", valueName: "strategy"))
+        help: ArgumentHelp("sticky (the default), consistent_hash or round_robin.", valueName: "strategy"))
     var strategy: String?
     @Option(
         help: ArgumentHelp(
-            "So long a member has to give partitions up, 30s if not said; then it is put out.",
+            "How long a member has to release revoked partitions before it is evicted. (default: 30s)",
             valueName: "time"))
     var revocation: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -49,7 +47,6 @@ struct GroupCreate: ParsableCommand {
     }
 }
 
-/// Lists groups.
 struct GroupList: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "list", abstract: "List the groups.")
 
@@ -60,48 +57,46 @@ struct GroupList: ParsableCommand {
     func run() throws { try list(Call("GET", "/groups"), as: .groups, output, connection, page: page) }
 }
 
-/// Shows a group.
 struct GroupShow: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show a group's members, and who owns which partition.")
+        commandName: "show", abstract: "Show a group's members and partition owners.")
 
-    @Argument(help: "Its name.") var name: String
+    @Argument(help: "The group's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws { try show(Call("GET", Call.path("/groups", name)), connection) }
 }
 
-/// A member of a group.
+/// The arguments that identify a group member.
 struct MemberArguments: ParsableArguments {
     @Argument(help: "The group.") var name: String
-    @Argument(help: "The member's name, which no other process has.") var worker: String
+    @Argument(help: "The member's name, which must be unique to this process.") var worker: String
 
     func call(_ method: String, _ rest: String, _ query: [(name: String, value: String?)] = []) -> Call {
         Call(method, Call.path("/groups", name, rest), query: [("worker", worker)] + query)
     }
 }
 
-/// Joins a group.
 struct GroupJoin: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "join", abstract: "Join a group, or begin a member's time anew.",
+        commandName: "join", abstract: "Join a group, or renew a membership.",
         discussion: """
-            With --hold it leaves the group when it is interrupted or terminated: work on its \
-            partitions has to stop before. When it is killed, its time runs out. A partition that \
-            a new line has no more is to be stopped, and sync said, within the group's --revocation \
-            time. Exits with 3 if it is no member any more, and with 5 if no node answered for the \
-            ttl or that time: then all work has to stop.
+            With --hold, the command leaves the group when it is interrupted or terminated, so stop \
+            working on its partitions first. If it is killed, the membership expires. When a new line no \
+            longer lists a partition, stop working on it and run sync within the group's --revocation \
+            time. Exits with 3 if the membership has ended, and with 5 if no node responded within the TTL \
+            or the revocation time. In both cases all work must stop.
 
-            While another process holds the membership of that name this exits with 75; after a crash it \
-            waits until the time of the earlier one is over.
+            Exits with 75 while another process holds a membership with that name. After a crash, it waits \
+            until the earlier membership has expired.
             """)
 
     @OptionGroup var member: MemberArguments
     @Option(
         help: ArgumentHelp(
-            "How long it is a member without a sign of life, 30s if not said.", valueName: "time"))
+            "How long the membership lasts without renewal. (default: 30s)", valueName: "time"))
     var ttl: TimeSpan?
-    @Flag(help: "Stay a member until interrupted, and print a line with each new assignment.") var hold =
+    @Flag(help: "Stay a member until interrupted, and print each new assignment.") var hold =
         false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -114,10 +109,9 @@ struct GroupJoin: ParsableCommand {
     }
 }
 
-/// Shows what a member owns.
 struct GroupAssignmentVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "assignment", abstract: "Show what a member owns.")
+        commandName: "assignment", abstract: "Show a member's assigned partitions.")
 
     @OptionGroup var member: MemberArguments
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -125,10 +119,10 @@ struct GroupAssignmentVerb: ParsableCommand {
     func run() throws { try show(member.call("GET", "/assignment"), connection) }
 }
 
-/// Acknowledges an assignment.
 struct GroupSync: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sync", abstract: "Say that a member has stopped what is not in an assignment.")
+        commandName: "sync", abstract: "Acknowledge an assignment, after stopping work on revoked partitions."
+    )
 
     @OptionGroup var member: MemberArguments
     @Argument(help: "The assignment's generation.") var generation: UInt64
@@ -139,7 +133,6 @@ struct GroupSync: ParsableCommand {
     }
 }
 
-/// Leaves a group.
 struct GroupLeave: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "leave", abstract: "Leave a group, after all work has stopped.")
@@ -150,12 +143,11 @@ struct GroupLeave: ParsableCommand {
     func run() throws { try show(member.call("POST", "/leave"), connection) }
 }
 
-/// Deletes a group.
 struct GroupDelete: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Delete a group, and put its members out.")
+        commandName: "delete", abstract: "Delete a group and evict its members.")
 
-    @Argument(help: "Its name.") var name: String
+    @Argument(help: "The group's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws { try show(Call("DELETE", Call.path("/groups", name)), connection) }

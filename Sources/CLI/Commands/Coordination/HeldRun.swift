@@ -1,8 +1,7 @@
-// A command that runs for as long as something is held: a lock, the lead in an election, permits of a
-// semaphore.
+// Runs a command while holding a lock, an election's leadership or semaphore permits.
 //
-// What is held hangs on a lease of its own, which is renewed by whichever node answers. So it survives the
-// death of any node, and when this program is killed it ends with the lease's time.
+// The lock is attached to a dedicated lease, whose renewals fail over. It therefore survives the failure of
+// any node, and expires with the lease if this program is killed.
 
 import ArgumentParser
 import CLISupport
@@ -11,27 +10,28 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// What all commands that run something take.
+/// The options of the commands that run a program under a lock.
 struct HeldRunOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("For how long it is held after this program was killed.", valueName: "time"))
+    @Option(help: ArgumentHelp("How long it stays held after this program is killed.", valueName: "time"))
     var ttl = TimeSpan(.seconds(15))
-    @Option(help: ArgumentHelp("How long to wait for it. (default: until it is had)", valueName: "time"))
+    @Option(
+        help: ArgumentHelp("How long to wait to acquire it. (default: until acquired)", valueName: "time"))
     var wait: TimeSpan?
-    @Option(help: ArgumentHelp("From SIGTERM to SIGKILL when it is lost.", valueName: "time"))
+    @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL if it is lost.", valueName: "time"))
     var grace = TimeSpan(.seconds(5))
-    @Argument(parsing: .postTerminator, help: "What to run, after --.") var command: [String] = []
+    @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
 
     func check() throws {
         guard !command.isEmpty else { throw ValidationError("there is no command after --") }
         guard ttl.span >= .seconds(1), ttl.span <= .seconds(86_400) else {
-            throw ValidationError("--ttl is 1s to 24h")
+            throw ValidationError("--ttl must be from 1s to 24h")
         }
-        if let wait, wait.span > .seconds(86_400) { throw ValidationError("--wait is up to 24h") }
-        guard grace.span <= .seconds(3_600) else { throw ValidationError("--grace is up to 1h") }
+        if let wait, wait.span > .seconds(86_400) { throw ValidationError("--wait must be at most 24h") }
+        guard grace.span <= .seconds(3_600) else { throw ValidationError("--grace must be at most 1h") }
     }
 
-    /// Who holds something, if nobody says: this process. Where each container has processes of its own, host
-    /// and number are the same in several.
+    /// The default owner name. It has a random suffix, because containers can share a host name and a process
+    /// ID.
     static let owner: String = {
         var name = [CChar](repeating: 0, count: 256)
         gethostname(&name, name.count - 1)
@@ -41,7 +41,7 @@ struct HeldRunOptions: ParsableArguments {
     }()
 }
 
-/// Waits for something, runs a command while it is held, and gives it back.
+/// Acquires a lock, runs a command while holding it, and releases it.
 struct HeldRun: ~Copyable {
     private let kind: SeatKind
     private let name: String
@@ -49,13 +49,14 @@ struct HeldRun: ~Copyable {
     private let options: HeldRunOptions
     private var keeper: Keeper
     private let guardian: Guardian
-    /// Asks for what is wanted, in parts that leave time to renew the lease and to hear signals.
+    /// Sends the acquire requests. Its short timeout leaves time to renew the lease and to handle signals.
     private var asker: ClusterClient<CurlTransport>
 
-    /// Held for a moment longer than is counted on: when this program is killed its command has to end first.
+    /// Slightly longer than `--ttl`, so that if this program is killed, its command stops before the lease
+    /// expires.
     private var leaseTime: Instant.Span { min(options.ttl.span + .seconds(1), .seconds(86_400)) }
 
-    /// What the command is to be told about.
+    /// The environment variable that passes the lock's name to the command.
     private var variable: String {
         switch kind {
         case .lock: "PARLEY_LOCK"
@@ -64,7 +65,7 @@ struct HeldRun: ~Copyable {
         }
     }
 
-    /// What it is held with, as a `Parley-Fence` header has it.
+    /// Returns the value of the `Parley-Fence` header for this token.
     private func fence(_ token: UInt64) -> String {
         let encoded = percentEncoded(name.rawBytes)
         return switch kind {
@@ -74,8 +75,8 @@ struct HeldRun: ~Copyable {
         }
     }
 
-    /// Waits for a thing, runs the command and answers its exit code. `query` is what else to ask for it
-    /// with.
+    /// Acquires the lock, runs the command, and throws its exit code unless it is 0. `query` holds additional
+    /// parameters of the acquire request.
     static func run(
         _ kind: SeatKind, _ name: String, query: [(name: String, value: String?)], _ options: HeldRunOptions,
         _ connection: ClientOptions
@@ -110,7 +111,7 @@ struct HeldRun: ~Copyable {
                 giveBack(lease)
                 return 128 + number
             }
-            // The answer may be older than its coming: it is certain now.
+            // The response may have been delayed, so confirm that the lock is still held.
             try keeper.keep(isDue: true) { [kind, name] client throws(ClientError) in
                 try client.renew(kind, name, token: token)
             }
@@ -163,13 +164,14 @@ struct HeldRun: ~Copyable {
         }
     }
 
-    /// Ends the lease, and with it what is held. If that fails its time ends it.
+    /// Revokes the lease, which releases the lock. If that fails, the lease expires.
     private mutating func giveBack(_ lease: String) {
         do throws(ClientError) {
             _ = try keeper.client.revoke(lease: lease)
         } catch {
             let most = TimeSpan(leaseTime).defaultValueDescription
-            let text = "parley: \(name) ends with its lease, at most \(most) from now: \(error)\n"
+            let text =
+                "parley: \(name) will be released when its lease expires, in at most \(most): \(error)\n"
             Terminal.write(text, to: STDERR_FILENO)
         }
     }

@@ -4,13 +4,13 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Keeps something that ends unless it is renewed, for as long as this program runs, or a command of it: by
-/// whichever node answers. It is given up before it may have ended.
+/// Renews a lease or lock through any available node while this program or its command runs. It reports the
+/// loss before the lease can have expired.
 struct Keeper: ~Copyable {
     enum End {
-        /// The command ended, with this code as a shell tells it.
+        /// The command exited with this shell exit code.
         case ended(Int32)
-        /// What was kept was lost, and the command was stopped.
+        /// The lease or lock was lost, and the command was stopped.
         case lost
     }
 
@@ -22,17 +22,17 @@ struct Keeper: ~Copyable {
     /// Why the last renewal failed, if it did.
     private var lastFailure: String?
     private var outage = OutageReporter()
-    /// Until when it is certain that it has not ended.
+    /// The time until which the lease is certain not to have expired.
     private(set) var safeUntil = Instant.zero
 
     private var interval: Instant.Span { min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(3)) }
 
-    /// From here on signals are heard by this alone.
+    /// Takes over signal handling for the process.
     init(_ client: ClusterClient<CurlTransport>, timeToLive: Instant.Span) throws(CommandFailure) {
-        let signals = try system("cannot take signals") { () throws(SystemError) in
+        let signals = try system("cannot set up signal handling") { () throws(SystemError) in
             try SignalSource([.terminate, .interrupt, .hangUp, .childEnded])
         }
-        let poller = try system("cannot wait") { () throws(SystemError) in try Poller() }
+        let poller = try system("cannot create a poller") { () throws(SystemError) in try Poller() }
         try system("cannot wait for signals") { () throws(SystemError) in
             try poller.add(signals.descriptor, token: 1, for: .read)
         }
@@ -42,8 +42,8 @@ struct Keeper: ~Copyable {
         self.timeToLive = timeToLive
     }
 
-    /// It was asked for at this time, and is had. If that is urgent, since a command depends on it, renewals
-    /// leave time for other nodes to be tried before it ends.
+    /// Starts renewing; `requestedAt` is when the lease was requested. With `isUrgent`, a command depends on
+    /// the lease, so renewals time out early enough to try other nodes.
     mutating func begin(since asked: Instant, isUrgent: Bool = true) {
         renewed(at: asked)
         guard isUrgent else { return }
@@ -55,17 +55,18 @@ struct Keeper: ~Copyable {
         renewAt = asked + interval
     }
 
-    /// Renews if it is time to, or `isDue`. Throws when it was refused, or may have ended meanwhile.
+    /// Renews if a renewal is due or `isDue` is set. Throws if the renewal is rejected or the lease may have
+    /// expired.
     mutating func keep(
         isDue: Bool = false,
         _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
     ) throws(CommandFailure) {
         let asked = Clock.now()
         guard isDue || asked >= renewAt else { return }
-        // Whoever stood still for so long, as a suspended machine does, stops before it asks.
+        // After a long pause, such as a suspended machine, stop without contacting the cluster first.
         guard asked < safeUntil else {
             throw CommandFailure(
-                .unavailable, "it was not renewed in time: \(lastFailure ?? "this program stood still")")
+                .unavailable, "it was not renewed in time: \(lastFailure ?? "this process was paused")")
         }
         do throws(ClientError) {
             try renew(&client)
@@ -82,13 +83,13 @@ struct Keeper: ~Copyable {
         }
     }
 
-    /// The signal that asks this program to end, if one came.
+    /// Returns the pending termination signal, if any.
     func stopSignal() -> Int32? {
         while let signal = signals.next() { if signal != .childEnded { return signal.number } }
         return nil
     }
 
-    /// Waits for a signal, or until then.
+    /// Waits for a signal, or until `instant`.
     mutating func pause(until instant: Instant) {
         var ready: [Poller.Ready] = []
         poller.wait(until: instant, into: &ready)
@@ -97,14 +98,14 @@ struct Keeper: ~Copyable {
     /// Waits for a signal, or until it is time to renew.
     mutating func pause() { pause(until: min(renewAt, safeUntil)) }
 
-    /// Runs a command while what is called `name` is kept.
+    /// Runs a command while renewing the lease or lock called `name`.
     mutating func run(
         _ words: [String], environment: ChildEnvironment, grace: Instant.Span,
         guardian: Guardian,
         keeping name: String,
         _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
     ) -> End {
-        // On a terminal it stays in the group that the terminal's keys reach, together with this program.
+        // On a terminal, the command stays in the foreground process group with this program.
         let isOnTerminal = isatty(STDIN_FILENO) == 1
         var command: StartedCommand
         do throws(SystemError) {

@@ -5,33 +5,34 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Keeps a lease while the program runs, or a command of it.
+/// Keeps a lease alive while this program or a command runs.
 struct LeaseHold: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         commandName: "hold",
-        abstract: "Keep a lease, and keys under it, until this program or a command ends.",
+        abstract: "Hold a lease and its keys until this program or a command exits.",
         discussion: """
               parley lease hold --ttl 10s --id web2          # until it is interrupted
               parley lease hold --ttl 10s --put services/web/a=10.0.0.7:80 -- ./service
 
-            Asks for a lease and renews it by whichever node answers; prints its id once it has it. When \
-            it is interrupted or terminated it ends the lease; when it is killed, the lease's time runs \
-            out. Exits with 3 if the lease has ended, and with 5 if it could not be renewed in time.
+            Grants a lease, prints its id, and renews it through any available node. Revokes the lease \
+            when interrupted or terminated; if this program is killed, the lease expires. Exits with 3 if \
+            the lease has ended, and with 5 if it could not be renewed in time.
 
-            A command gets the id in PARLEY_LEASE, and the signals that come. Its exit code is passed on. \
-            When the lease is lost it gets SIGTERM, after --grace SIGKILL, and the exit code is 76. When \
-            this program is killed the command ends with it.
+            A command gets the lease id in PARLEY_LEASE. Signals are forwarded to it, and its exit code is \
+            passed on. If the lease is lost, the command gets SIGTERM, then SIGKILL after --grace, and the \
+            exit code is 76. If this program is killed, the command is terminated too.
 
-            A key that is put belongs to one process: while another one keeps it this exits with 75. After \
-            a crash it waits until the time of the earlier lease is over.
+            A key given with --put belongs to one process: this exits with 75 while another process holds \
+            it. After a crash, it waits until the earlier lease has expired.
             """)
 
     @OptionGroup var options: LeaseWishOptions
-    @Option(help: ArgumentHelp("A key that ends with the lease; may be repeated.", valueName: "key=value"))
+    @Option(help: ArgumentHelp("A key to attach to the lease; may be repeated.", valueName: "key=value"))
     var put: [String] = []
-    @Option(help: ArgumentHelp("From SIGTERM to SIGKILL when it is lost.", valueName: "time"))
+    @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL if it is lost.", valueName: "time"))
     var grace = TimeSpan(.seconds(5))
-    @Argument(parsing: .postTerminator, help: "What to run meanwhile, after --.") var command: [String] = []
+    @Argument(parsing: .postTerminator, help: "The command to run while the lease is held, after --.")
+    var command: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     private struct Item {
@@ -70,7 +71,7 @@ struct LeaseHold: ParsableCommand, TakesBytes {
                 try hold(lease, &keeper)
             }
         } catch {
-            // Whatever went wrong, nothing is to stay. If this fails too its time ends it.
+            // Clean up after any failure. If the revocation fails too, the lease expires.
             _ = try? keeper.client.revoke(lease: lease.id)
             throw error
         }
@@ -83,7 +84,7 @@ struct LeaseHold: ParsableCommand, TakesBytes {
             _ = try keeper.client.put(item.key, item.value, if: .absent, under: .existing(lease))
         } catch {
             if case .refused(let problem) = error, problem.status == 412 {
-                throw CommandFailure(.notHad, "another process was quicker to put \(item.name)")
+                throw CommandFailure(.notHad, "another process created \(item.name) first")
             }
             throw CommandFailure(error)
         }
@@ -118,11 +119,11 @@ struct LeaseHold: ParsableCommand, TakesBytes {
 }
 
 extension Keeper {
-    /// Waits until a key is free that an earlier process may have left. Throws if somebody keeps it.
+    /// Waits until a key left by an earlier process has expired. Throws if its owner is still alive.
     fileprivate mutating func waitUntilFree(_ key: [UInt8], _ name: String) throws {
         while let found = try calling({ () throws(ClientError) in try client.get(key, metadata: true) }) {
             guard let lease = found.metadata?.text("lease") else {
-                throw CommandFailure(.notHad, "there is a key \(name), and it ends with no lease")
+                throw CommandFailure(.notHad, "the key \(name) already exists and has no lease")
             }
             try outlast(lease, of: name)
         }

@@ -5,12 +5,12 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Under which lease a key is put.
+/// The options that attach a key to a lease.
 struct KeyLeaseOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The key ends after this time unless it is put again.", valueName: "time"))
+    @Option(help: ArgumentHelp("Expire the key after this time unless it is put again.", valueName: "time"))
     var ttl: TimeSpan?
-    @Option(help: ArgumentHelp("The key ends with this lease.", valueName: "id")) var lease: String?
-    @Flag(help: "The key stays under the lease that it is under.") var keepLease = false
+    @Option(help: ArgumentHelp("Attach the key to this lease.", valueName: "id")) var lease: String?
+    @Flag(help: "Keep the key's current lease.") var keepLease = false
 
     var choice: KeyLease? {
         if let ttl { return .own(ttl.span) }
@@ -25,13 +25,12 @@ struct KeyLeaseOptions: ParsableArguments {
     }
 }
 
-/// What can be done with leases.
 struct LeaseCommands: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lease",
-        abstract: "Rights that end unless they are renewed, and keys that end with them.",
+        abstract: "Manage leases, which expire with their keys unless they are renewed.",
         discussion: """
-            parley lease grant --ttl 30s --id web1
+              parley lease grant --ttl 30s --id web1
               parley put alive/web1 --lease web1 up
               parley lease renew web1
               parley lease hold --ttl 10s --put services/web/a=10.0.0.7:80 -- ./service
@@ -45,21 +44,20 @@ struct LeaseCommands: ParsableCommand {
         ])
 }
 
-/// What a new lease takes.
+/// The options of a new lease.
 struct LeaseWishOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("How long it lasts unless it is renewed, 1s to 24h.", valueName: "time"))
+    @Option(help: ArgumentHelp("The time to live, from 1s to 24h.", valueName: "time"))
     var ttl: TimeSpan
-    @Option(help: ArgumentHelp("Its id; without this it is given one.", valueName: "id")) var id: String?
-    @Option(help: ArgumentHelp("What it is called.", valueName: "text")) var name: String?
-    @Flag(help: "Its keys stay when it ends, under no lease.") var releaseKeys = false
+    @Option(help: ArgumentHelp("The lease's id. (default: generated)", valueName: "id")) var id: String?
+    @Option(help: ArgumentHelp("A descriptive name.", valueName: "text")) var name: String?
+    @Flag(help: "Detach its keys instead of deleting them when it ends.") var releaseKeys = false
 
     var wish: LeaseWish { LeaseWish(timeToLive: ttl.span, id: id, name: name, releasesKeys: releaseKeys) }
 }
 
-/// Asks for a lease.
 struct LeaseGrant: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "grant", abstract: "Ask for a new lease, and print its id.")
+        commandName: "grant", abstract: "Grant a new lease and print its id.")
 
     @OptionGroup var options: LeaseWishOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -72,13 +70,12 @@ struct LeaseGrant: ParsableCommand {
     }
 }
 
-/// Starts a lease's time again.
 struct LeaseRenew: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "renew", abstract: "Start a lease's time again.")
+        commandName: "renew", abstract: "Renew a lease.")
 
     @Argument(help: "The lease.") var id: String
-    @Option(help: ArgumentHelp("From now on it lasts so long.", valueName: "time")) var ttl: TimeSpan?
+    @Option(help: ArgumentHelp("A new time to live.", valueName: "time")) var ttl: TimeSpan?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
@@ -90,10 +87,9 @@ struct LeaseRenew: ParsableCommand {
     }
 }
 
-/// Ends a lease.
 struct LeaseRevoke: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke", abstract: "End a lease now, and its keys with it.")
+        commandName: "revoke", abstract: "Revoke a lease and delete its keys.")
 
     @Argument(help: "The lease.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -106,7 +102,6 @@ struct LeaseRevoke: ParsableCommand {
     }
 }
 
-/// Lists leases.
 struct LeaseList: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List leases by their ids.",
@@ -138,10 +133,9 @@ struct LeaseList: ParsableCommand {
     private func text(_ span: Instant.Span) -> String { TimeSpan(span).defaultValueDescription }
 }
 
-/// Shows a lease.
 struct LeaseShow: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show a lease and the keys under it.")
+        commandName: "show", abstract: "Show a lease and its keys.")
 
     @Argument(help: "The lease.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions

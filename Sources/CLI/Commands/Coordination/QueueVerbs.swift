@@ -6,7 +6,6 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Queues of messages.
 struct QueueVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "queue",
@@ -22,16 +21,16 @@ struct QueueVerb: ParsableCommand {
             Configure.self, Purge.self, Remove.self,
         ])
 
-    /// Sends a message.
     struct Send: ParsableCommand, TakesBytes {
         static let configuration = CommandConfiguration(
-            abstract: "Enqueue a message; the first one makes the queue.")
+            abstract: "Enqueue a message, creating the queue if needed.")
         @Argument(help: "The queue.") var queue: String
         @Argument(help: "The message; - for standard input.") var message: String
-        @Option(help: "0 to 255: greater ones first, in a queue of that order.") var priority: UInt8?
-        @Option(help: ArgumentHelp("Not handed out before that.", valueName: "time")) var delay: TimeSpan?
-        @Option(help: ArgumentHelp("Dropped after that.", valueName: "time")) var ttl: TimeSpan?
-        @Option(help: ArgumentHelp("Enqueued once for this id.", valueName: "id")) var dedupe: String?
+        @Option(help: "0 to 255; higher values are delivered first in a priority queue.") var priority: UInt8?
+        @Option(help: ArgumentHelp("Delay the delivery by this time.", valueName: "time")) var delay:
+            TimeSpan?
+        @Option(help: ArgumentHelp("Drop the message after this time.", valueName: "time")) var ttl: TimeSpan?
+        @Option(help: ArgumentHelp("A deduplication id.", valueName: "id")) var dedupe: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -46,20 +45,19 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Receives a message, or several.
     struct Receive: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Receive a message.",
             discussion: """
-                Prints the message as it is, and `receipt …` to standard error; with --max or \
-                --json the node's answer. Exits with 3 if there is none.
+                Prints the message unchanged, and `receipt …` to standard error. With --max or --json, \
+                prints the node's response. Exits with 3 if there is no message.
                 """)
         @Argument(help: "The queue.") var queue: String
-        @Option(help: ArgumentHelp("How long to wait for one.", valueName: "time")) var wait: TimeSpan?
-        @Option(help: ArgumentHelp("For how long it is the receiver's.", valueName: "time"))
+        @Option(help: ArgumentHelp("How long to wait for a message.", valueName: "time")) var wait: TimeSpan?
+        @Option(help: ArgumentHelp("The visibility timeout.", valueName: "time"))
         var visibility: TimeSpan?
-        @Option(help: "How many at most.") var max: Int?
-        @Option(help: "Who receives.") var consumer: String?
+        @Option(help: "The maximum number of messages.") var max: Int?
+        @Option(help: "The consumer's name.") var consumer: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -79,12 +77,11 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Acknowledges a message.
     struct Acknowledge: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "ack", abstract: "A message was dealt with: it is gone.")
+            commandName: "ack", abstract: "Acknowledge a message, which deletes it.")
         @Argument(help: "The queue.") var queue: String
-        @Argument(help: "What receive printed with it.") var receipt: String
+        @Argument(help: "The receipt that receive printed.") var receipt: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -93,13 +90,13 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Gives a message back.
     struct GiveBack: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "nack", abstract: "A message was not dealt with: it comes again.")
+            commandName: "nack", abstract: "Return a message to the queue for redelivery.")
         @Argument(help: "The queue.") var queue: String
-        @Argument(help: "What receive printed with it.") var receipt: String
-        @Option(help: ArgumentHelp("Not before that.", valueName: "time")) var delay: TimeSpan?
+        @Argument(help: "The receipt that receive printed.") var receipt: String
+        @Option(help: ArgumentHelp("Delay the redelivery by this time.", valueName: "time")) var delay:
+            TimeSpan?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -108,12 +105,12 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Keeps a message for longer.
     struct Extend: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Keep a message for longer.")
+        static let configuration = CommandConfiguration(abstract: "Extend a message's visibility timeout.")
         @Argument(help: "The queue.") var queue: String
-        @Argument(help: "What receive printed with it.") var receipt: String
-        @Argument(help: ArgumentHelp("For how long from now on.", valueName: "time")) var visibility: TimeSpan
+        @Argument(help: "The receipt that receive printed.") var receipt: String
+        @Argument(help: ArgumentHelp("The new timeout, counted from now.", valueName: "time")) var visibility:
+            TimeSpan
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -122,7 +119,6 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Shows a queue, or all.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a queue, or all of them.")
         @Argument(help: "The queue.") var queue: String?
@@ -135,11 +131,11 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Looks at the next messages.
     struct Peek: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Look at the next messages.")
+        static let configuration = CommandConfiguration(
+            abstract: "Show the next messages without receiving them.")
         @Argument(help: "The queue.") var queue: String
-        @Option(help: "How many at most.") var limit = 10
+        @Option(help: "The maximum number of messages.") var limit = 10
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -150,18 +146,19 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Makes or configures a queue.
     struct Configure: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Make or configure a queue; what is not said gets its default.")
+            commandName: "set", abstract: "Create or configure a queue; omitted settings get their defaults.")
         @Argument(help: "The queue.") var queue: String
-        @Option(help: ArgumentHelp("For how long a message is its receiver's.", valueName: "time"))
+        @Option(help: ArgumentHelp("The visibility timeout.", valueName: "time"))
         var visibility: TimeSpan?
-        @Option(help: ArgumentHelp("After so many a message is dead.", valueName: "count"))
+        @Option(help: ArgumentHelp("The deliveries before a message is dead-lettered.", valueName: "count"))
         var maxAttempts: UInt64?
-        @Option(help: ArgumentHelp("Where the dead go.", valueName: "queue")) var deadLetter: String?
-        @Option(help: ArgumentHelp("The most messages.", valueName: "count")) var maxLength: UInt64?
-        @Option(help: ArgumentHelp("Older messages are dropped.", valueName: "time")) var retention: TimeSpan?
+        @Option(help: ArgumentHelp("The dead-letter queue.", valueName: "queue")) var deadLetter: String?
+        @Option(help: ArgumentHelp("The maximum number of messages.", valueName: "count")) var maxLength:
+            UInt64?
+        @Option(help: ArgumentHelp("Drop messages older than this.", valueName: "time")) var retention:
+            TimeSpan?
         @Option(help: "fifo or priority.") var order: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -179,7 +176,6 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Deletes all messages of a queue.
     struct Purge: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Delete all messages of a queue.")
         @Argument(help: "The queue.") var queue: String
@@ -190,7 +186,6 @@ struct QueueVerb: ParsableCommand {
         }
     }
 
-    /// Deletes a queue.
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "delete", abstract: "Delete a queue with all its messages.")

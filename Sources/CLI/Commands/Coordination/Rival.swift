@@ -4,12 +4,12 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Somebody who has the name that this program wants: a process that lives and renews its lease, or one that
-/// died, whose lease ends soon.
+/// The process that holds the name that this program needs. It is either alive and renewing its lease, or
+/// dead with a lease that expires soon.
 struct Rival {
-    /// How long to wait before it is looked at again.
+    /// The time between checks of the lease.
     static let pause = Instant.Span.milliseconds(200)
-    /// A lease that lasts longer is not waited for.
+    /// The longest time to wait for the lease to expire.
     private static let patience = Instant.Span.seconds(60)
 
     let name: String
@@ -19,7 +19,7 @@ struct Rival {
 
     init(name: String, lease: String) { (self.name, self.lease) = (name, lease) }
 
-    /// Whether its lease still lasts. Throws as soon as that was renewed.
+    /// Whether the holder's lease still exists. Throws as soon as the lease is renewed.
     mutating func isThere(_ client: inout ClusterClient<CurlTransport>) throws(CommandFailure) -> Bool {
         let left: Instant.Span
         do throws(ClientError) {
@@ -28,14 +28,14 @@ struct Rival {
             if case .refused(let problem) = error, problem.status == 404 { return false }
             throw CommandFailure(error)
         }
-        // Nodes differ a little in what they think is left.
+        // Nodes disagree slightly about the remaining time.
         let wasRenewed = least.map { left > $0 + .milliseconds(100) } ?? false
         guard !wasRenewed, Clock.now() < begun + Self.patience else {
             throw CommandFailure(.notHad, "another process has the name \(name)")
         }
         if least == nil, left > .seconds(1) {
             let most = TimeSpan(.seconds(Int(left.milliseconds / 1_000) + 1)).defaultValueDescription
-            let text = "parley: \(name) is taken: waiting up to \(most) to see whether its holder lives\n"
+            let text = "parley: \(name) is taken: waiting up to \(most) to see whether its holder is alive\n"
             Terminal.write(text, to: STDERR_FILENO)
         }
         least = min(left, least ?? left)

@@ -4,35 +4,35 @@ import ParleyClient
 import Primitives
 
 private let runDiscussion = """
-    Waits for it, runs the command with it and gives it back; the command's exit code is passed on \
-    (128 and the signal's number if a signal ended it). It is held under a lease that is renewed at any \
-    node that answers: the death of a node, also of the leader, does not disturb it. When this program is \
-    killed the command ends with it, and it is free at the latest a second after --ttl. When it is lost, \
-    since no node renewed it in time or somebody took it away, the command gets SIGTERM, after --grace \
-    SIGKILL. A command may work on for that long: let what it writes carry its token \
-    (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the value of a Parley-Fence header), and whatever comes too late \
-    is refused.
+    Acquires the lock, leadership or permits, runs the command, and releases them. The command's exit code \
+    is passed on (128 plus the signal number if a signal killed it). They are held under a lease that is \
+    renewed through any available node, so they survive the failure of a node, including the leader. If \
+    this program is killed, the command is terminated too, and they are released at most a second after \
+    --ttl. If they are lost, because no renewal succeeded in time or another client broke the lock, the \
+    command gets SIGTERM, then SIGKILL after --grace. It may keep working until then, so send its fencing \
+    token with its writes (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the value of a Parley-Fence header) to \
+    have late writes rejected.
 
-    Signals are passed on to the command. It inherits the endpoints, the TLS files and the credential.
+    Signals are forwarded to the command. It inherits the endpoints, the TLS files and the credential.
 
-    Exits with 75 if it was not free within --wait, with 76 if it was lost, with 126 or 127 if the \
-    command can't be run, else as the command does.
+    Exits with 75 if they were not acquired within --wait, with 76 if they were lost, with 126 or 127 if \
+    the command can't be run, and otherwise with the command's exit code.
     """
 
-/// Locks: one who writes, or many who read.
+/// Read-write locks.
 struct LockVerb: SeatVerb {
     static let configuration = CommandConfiguration(
         commandName: "lock",
-        abstract: "Run a command while a lock is held; look at locks.",
+        abstract: "Run a command under a lock, or manage locks.",
         discussion: """
               parley lock deploy -- ./deploy.sh
-              parley lock cron --wait 0s -- ./job      # not if somebody else does it
+              parley lock cron --wait 0s -- ./job      # skip if the lock is held
               parley lock data --mode read -- ./backup
               parley lock show deploy ; parley lock watch deploy
               T=$(parley lock acquire deploy --json | jq .token)
               parley lock release deploy --token $T
 
-            A lock with the name of one of the subcommands: parley lock run show -- ...
+            If a lock is named like a subcommand, use run: parley lock run show -- ...
             """,
         subcommands: [
             Run.self, Acquire.self, RenewSeat<Self>.self, ReleaseSeat<Self>.self, Check.self,
@@ -42,15 +42,14 @@ struct LockVerb: SeatVerb {
     static let noun = "lock"
     static let table = Table.locks
 
-    /// Runs a command.
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command while the lock is held (also without the word run).",
+            abstract: "Run a command while holding the lock (the default subcommand).",
             discussion: runDiscussion)
         @Argument(help: "The lock.") var name: String
-        @Option(help: ArgumentHelp("Who wants it. (default: host, process and chance)", valueName: "text"))
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?
-        @Option(help: ArgumentHelp("Alone, or with other readers.", valueName: "write|read"))
+        @Option(help: ArgumentHelp("Exclusive (write) or shared (read).", valueName: "write|read"))
         var mode: String?
         @OptionGroup var options: HeldRunOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -63,14 +62,13 @@ struct LockVerb: SeatVerb {
         }
     }
 
-    /// Takes a lock.
     struct Acquire: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take a lock and print its token: it is held until it is released, or its ttl is over.")
+            abstract: "Acquire a lock and print its token. It is held until it is released or expires.")
         @Argument(help: "The lock.") var name: String
-        @Option(help: ArgumentHelp("Who wants it. (default: host, process and chance)", valueName: "text"))
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?
-        @Option(help: ArgumentHelp("Alone, or with other readers.", valueName: "write|read"))
+        @Option(help: ArgumentHelp("Exclusive (write) or shared (read).", valueName: "write|read"))
         var mode: String?
         @OptionGroup var terms: SeatTerms
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -81,35 +79,33 @@ struct LockVerb: SeatVerb {
         }
     }
 
-    /// Whether a token is worth something.
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Exit with 4 unless a token is that of a present holder.")
+            abstract: "Exit with 4 unless the token belongs to a current holder.")
         @OptionGroup var held: HeldSeat
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(held.call(LockVerb.kind, "/check", method: "GET"), connection) }
     }
 
-    /// Takes a lock away.
     struct Break: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Take a lock away from whoever holds it.")
+            abstract: "Force the release of a lock.")
         @Argument(help: "The lock.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/locks", name)), connection) }
     }
 }
 
-/// Elections: one candidate leads.
+/// Leader elections among clients.
 struct ElectVerb: SeatVerb {
     static let configuration = CommandConfiguration(
         commandName: "elect",
-        abstract: "Run a command while leading; look at elections.",
+        abstract: "Run a command as the elected leader, or manage elections.",
         discussion: """
               parley elect scheduler --value http://10.0.0.7:80 -- ./scheduler
               parley elect show scheduler
 
-            An election with the name of one of the subcommands: parley elect run show -- ...
+            If an election is named like a subcommand, use run: parley elect run show -- ...
             """,
         subcommands: [
             Run.self, Campaign.self, Proclaim.self, RenewSeat<Self>.self, ReleaseSeat<Self>.self,
@@ -121,10 +117,9 @@ struct ElectVerb: SeatVerb {
     static let table = Table.elections
     static let release = "resign"
 
-    /// Runs a command.
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command while leading (also without the word run).", discussion: runDiscussion)
+            abstract: "Run a command as the leader (the default subcommand).", discussion: runDiscussion)
         @Argument(help: "The election.") var name: String
         @OptionGroup var candidacy: Candidacy
         @OptionGroup var options: HeldRunOptions
@@ -137,7 +132,6 @@ struct ElectVerb: SeatVerb {
         }
     }
 
-    /// Campaigns.
     struct Campaign: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Become the leader and print the token.")
         @Argument(help: "The election.") var name: String
@@ -152,9 +146,8 @@ struct ElectVerb: SeatVerb {
         }
     }
 
-    /// Tells something else as the leader.
     struct Proclaim: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Tell another value as the leader.")
+        static let configuration = CommandConfiguration(abstract: "Publish a new value as the leader.")
         @OptionGroup var held: HeldSeat
         @Argument(help: "The value.") var value: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -167,17 +160,17 @@ struct ElectVerb: SeatVerb {
     }
 }
 
-/// Semaphores: as many as there are permits.
+/// Counting semaphores.
 struct SemaphoreVerb: SeatVerb {
     static let configuration = CommandConfiguration(
         commandName: "semaphore",
-        abstract: "Run a command with permits of a semaphore; look at semaphores.",
+        abstract: "Run a command with semaphore permits, or manage semaphores.",
         discussion: """
               parley semaphore set gpu --permits 2
               parley semaphore gpu -- ./train
               parley semaphore show gpu
 
-            A semaphore with the name of one of the subcommands: parley semaphore run show -- ...
+            If a semaphore is named like a subcommand, use run: parley semaphore run show -- ...
             """,
         subcommands: [
             Run.self, Acquire.self, RenewSeat<Self>.self, ReleaseSeat<Self>.self, ShowSeats<Self>.self,
@@ -187,14 +180,14 @@ struct SemaphoreVerb: SeatVerb {
     static let noun = "semaphore"
     static let table = Table.semaphores
 
-    /// Runs a command.
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command with permits (also without the word run).", discussion: runDiscussion)
+            abstract: "Run a command while holding permits (the default subcommand).",
+            discussion: runDiscussion)
         @Argument(help: "The semaphore.") var name: String
-        @Option(help: ArgumentHelp("Who wants them. (default: host, process and chance)", valueName: "text"))
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?
-        @Option(help: "How many permits.") var permits = 1
+        @Option(help: "The number of permits.") var permits = 1
         @OptionGroup var options: HeldRunOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -206,13 +199,12 @@ struct SemaphoreVerb: SeatVerb {
         }
     }
 
-    /// Takes permits.
     struct Acquire: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Take permits and print the token.")
+        static let configuration = CommandConfiguration(abstract: "Acquire permits and print the token.")
         @Argument(help: "The semaphore.") var name: String
-        @Option(help: ArgumentHelp("Who wants them. (default: host, process and chance)", valueName: "text"))
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?
-        @Option(help: "How many permits.") var permits = 1
+        @Option(help: "The number of permits.") var permits = 1
         @OptionGroup var terms: SeatTerms
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -224,12 +216,11 @@ struct SemaphoreVerb: SeatVerb {
         }
     }
 
-    /// Makes a semaphore, or changes how many permits it has.
     struct Configure: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Make a semaphore, or change how many permits it has.")
+            commandName: "set", abstract: "Create a semaphore, or change its number of permits.")
         @Argument(help: "The semaphore.") var name: String
-        @Option(help: "How many permits.") var permits: Int
+        @Option(help: "The number of permits.") var permits: Int
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try show(
@@ -237,26 +228,25 @@ struct SemaphoreVerb: SeatVerb {
         }
     }
 
-    /// Deletes a semaphore.
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete a semaphore; whoever holds permits loses them.")
+            commandName: "delete", abstract: "Delete a semaphore; its holders lose their permits.")
         @Argument(help: "The semaphore.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/semaphores", name)), connection) }
     }
 }
 
-// MARK: What they have in common
+// MARK: Shared subcommands
 
-/// A kind of seat on the command line.
+/// The command for one kind of lock. Elections and semaphores are kinds of lock.
 protocol SeatVerb: ParsableCommand {
     static var kind: SeatKind { get }
-    /// One of them, in words.
+    /// The kind's name in help texts.
     static var noun: String { get }
-    /// All of them.
+    /// The table layout for listing locks of this kind.
     static var table: Table { get }
-    /// The subcommand, and the endpoint, that gives one up.
+    /// The name of the subcommand and the endpoint that release the lock.
     static var release: String { get }
 }
 
@@ -264,64 +254,64 @@ extension SeatVerb {
     static var release: String { "release" }
 }
 
-/// Starts the time of what is held again.
-struct RenewSeat<Verb: SeatVerb>: ParsableCommand {
+/// Renews a lock of any kind.
+struct RenewSeat<Parent: SeatVerb>: ParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
-            commandName: "renew", abstract: "Start the time for which the \(Verb.noun) is held again.")
+            commandName: "renew", abstract: "Renew the \(Parent.noun), restarting its TTL.")
     }
     @OptionGroup var held: HeldSeat
     @OptionGroup(title: "Connection") var connection: ClientOptions
-    func run() throws { try show(held.call(Verb.kind, "/renew"), connection) }
+    func run() throws { try show(held.call(Parent.kind, "/renew"), connection) }
 }
 
-/// Gives up what is held.
-struct ReleaseSeat<Verb: SeatVerb>: ParsableCommand {
+/// Releases a lock of any kind.
+struct ReleaseSeat<Parent: SeatVerb>: ParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
-            commandName: Verb.release, abstract: "Give up the \(Verb.noun) before the time is over.")
+            commandName: Parent.release, abstract: "Release the \(Parent.noun) before it expires.")
     }
     @OptionGroup var held: HeldSeat
     @OptionGroup(title: "Connection") var connection: ClientOptions
-    func run() throws { try show(held.call(Verb.kind, "/" + Verb.release), connection) }
+    func run() throws { try show(held.call(Parent.kind, "/" + Parent.release), connection) }
 }
 
-/// Shows one, or all.
-struct ShowSeats<Verb: SeatVerb>: ParsableCommand {
+/// Shows one lock, or all locks of a kind.
+struct ShowSeats<Parent: SeatVerb>: ParsableCommand {
     static var configuration: CommandConfiguration {
-        CommandConfiguration(commandName: "show", abstract: "Show one \(Verb.noun), or all of them.")
+        CommandConfiguration(commandName: "show", abstract: "Show one \(Parent.noun), or all of them.")
     }
-    @Argument(help: "Which \(Verb.noun).") var name: String?
+    @Argument(help: "The \(Parent.noun).") var name: String?
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
     func run() throws {
-        if let name { return try show(Call("GET", Call.path(Verb.kind.path, name)), connection) }
-        try list(Call("GET", Verb.kind.path), as: Verb.table, output, connection)
+        if let name { return try show(Call("GET", Call.path(Parent.kind.path, name)), connection) }
+        try list(Call("GET", Verb.kind.path), as: Parent.table, output, connection)
     }
 }
 
-/// Follows one.
-struct WatchSeat<Verb: SeatVerb>: ParsableCommand {
+/// Watches a lock or an election.
+struct WatchSeat<Parent: SeatVerb>: ParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: "watch",
-            abstract: "Show the \(Verb.noun), now and after each change, one line each.",
+            abstract: "Print the \(Parent.noun)'s state now and after each change, one line each.",
             discussion: watchDiscussion)
     }
-    @Argument(help: "Which \(Verb.noun).") var name: String
-    @Option(help: ArgumentHelp("End after so many states.", valueName: "number")) var max: Int?
+    @Argument(help: "The \(Parent.noun).") var name: String
+    @Option(help: ArgumentHelp("Exit after this many states.", valueName: "number")) var max: Int?
     @OptionGroup(title: "Connection") var connection: ClientOptions
     func validate() throws { try checkStates(max) }
-    func run() throws { try followStates(Verb.kind, name, max, connection) }
+    func run() throws { try followStates(Parent.kind, name, max, connection) }
 }
 
-/// Who wants to lead.
+/// The options that describe a candidate.
 struct Candidacy: ParsableArguments {
-    @Option(help: ArgumentHelp("Who wants to lead. (default: host, process and chance)", valueName: "text"))
+    @Option(help: ArgumentHelp("The candidate's name. (default: host:pid:random)", valueName: "text"))
     var candidate: String?
-    @Option(help: ArgumentHelp("What everybody is told of the leader.", valueName: "text"))
+    @Option(help: ArgumentHelp("The value to publish as the leader.", valueName: "text"))
     var value: String?
-    @Option(help: "Those with a greater one go first.") var priority: Int?
+    @Option(help: "Candidates with a higher priority are elected first.") var priority: Int?
 
     var query: [(name: String, value: String?)] {
         given(
@@ -330,11 +320,11 @@ struct Candidacy: ParsableArguments {
     }
 }
 
-/// On which terms something is taken.
+/// The options for acquiring a lock of any kind.
 struct SeatTerms: ParsableArguments {
-    @Option(help: ArgumentHelp("For how long, unless it is renewed.", valueName: "time")) var ttl: TimeSpan?
-    @Option(help: ArgumentHelp("Until this lease ends.", valueName: "id")) var lease: String?
-    @Option(help: ArgumentHelp("How long to wait for it.", valueName: "time")) var wait: TimeSpan?
+    @Option(help: ArgumentHelp("How long to hold it without renewal.", valueName: "time")) var ttl: TimeSpan?
+    @Option(help: ArgumentHelp("Hold it until this lease ends.", valueName: "id")) var lease: String?
+    @Option(help: ArgumentHelp("How long to wait to acquire it.", valueName: "time")) var wait: TimeSpan?
 
     var query: [(name: String, value: String?)] {
         pairs(("ttl", ttl), ("wait", wait)) + given(("lease", lease))
@@ -347,17 +337,17 @@ struct SeatTerms: ParsableArguments {
     }
 }
 
-/// Something that is held.
+/// The arguments that identify a held lock.
 struct HeldSeat: ParsableArguments {
-    @Argument(help: "Its name.") var name: String
-    @Option(help: "The token that it was given with.") var token: UInt64
+    @Argument(help: "The name.") var name: String
+    @Option(help: "The token that was returned when it was acquired.") var token: UInt64
 
     func call(_ kind: SeatKind, _ action: String, method: String = "POST") -> Call {
         Call(method, Call.path(kind.path, name, action), query: [("token", "\(token)")])
     }
 }
 
-/// Takes something and prints its token, or the node's answer. Fails with 75 if it was not free in time.
+/// Acquires a lock and prints its token or the node's response. Exits with 75 if it was not acquired in time.
 private func take(_ call: Call, _ terms: SeatTerms, _ connection: ClientOptions) throws(CommandFailure) {
     var client = try connection.client(waiting: terms.wait?.span ?? .zero)
     let answer = try calling { () throws(ClientError) in try client.perform(call) }

@@ -4,7 +4,7 @@ import JSON
 import ParleyClient
 import Platform
 
-/// Runs a command for each change that a watch tells.
+/// Runs a command for each change that a watch reports.
 struct ChangeRunner {
     private let words: [String]
     private let endpoints: [Endpoint]
@@ -15,7 +15,7 @@ struct ChangeRunner {
         guardian = try startGuardian()
     }
 
-    /// Runs it for each change of a line, one after the other.
+    /// Runs the command for each change in a line, in order.
     func run(_ line: JSONValue) {
         for item in line.items("items") ?? [] { run("item", item, item.number("revision") ?? 0) }
         for event in line.items("events") ?? [] {
@@ -40,19 +40,19 @@ struct ChangeRunner {
         _ environment: ChildEnvironment, input: [UInt8]
     ) throws(SystemError) -> Ending? {
         var (command, end) = try start(environment)
-        // Not all that is written need be read.
+        // The command need not read all of its input.
         try? Terminal.writeAll(input, to: end)
         close(end)
         return command.look(waits: true)
     }
 
-    /// The command, and where its standard input is written to.
+    /// Starts the command, and returns it with the write end of its standard input.
     private func start(
         _ environment: ChildEnvironment
     ) throws(SystemError) -> (StartedCommand, Int32) {
         let pipe = try Pipe.make()
         let end = pipe.reading.number
-        // On a terminal it hears the same keys as this program.
+        // On a terminal, the command stays in the foreground process group, so that Ctrl-C reaches it.
         let command = try StartedCommand(
             words, environment: environment, hasOwnGroup: isatty(STDIN_FILENO) == 0, guardian: guardian
         ) { actions in posix_spawn_file_actions_adddup2(&actions, end, STDIN_FILENO) }

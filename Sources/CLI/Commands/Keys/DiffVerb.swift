@@ -4,15 +4,14 @@ import Glibc
 import JSON
 import ParleyClient
 
-/// Shows what is different between two revisions.
 struct Diff: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         abstract: "Print what changed between two revisions.",
         discussion: """
-            FROM and TO are revisions or times; without TO, what changed up to now. One line \
-            for each key: + added, ~ changed or - deleted, then the key, a tab and its value \
-            (of a deleted key, the one it had). A key that was made and deleted in between \
-            is not shown. With --json, one JSON object for each page.
+            FROM and TO are revisions or times; TO defaults to now. Prints one line for each key: + \
+            (added), ~ (changed) or - (deleted), then the key, a tab and the value (the last value of a \
+            deleted key). A key that was created and deleted in between is not shown. With --json, prints \
+            one JSON object for each page.
 
               parley diff 17 42 --prefix config/
               parley diff 2026-11-22T10:00:00Z
@@ -20,8 +19,8 @@ struct Diff: ParsableCommand, TakesBytes {
 
     @Argument(help: "The earlier revision or time.") var from: String
     @Argument(help: "The later revision or time.") var to: String?
-    @Option(help: ArgumentHelp("Only keys that begin with this.", valueName: "text")) var prefix = ""
-    @Flag(help: "Print no values.") var keys = false
+    @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix = ""
+    @Flag(help: "Omit the values.") var keys = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     private static let pageSize = 1000

@@ -6,20 +6,19 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Writes keys and values into a file.
 struct Export: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Write keys and values into a file, as import takes them.",
+        abstract: "Export keys and values to a file that import can read.",
         discussion: """
               parley export backup.ndjson
               parley export --prefix config/ | gzip >config.ndjson.gz
 
-            One line of JSON for each key, all as they were at one revision. Keys that end with a lease have \
-            its time, and get it again from import. The file gets its name when it is whole.
+            Writes one line of JSON for each key, all from the same revision. Keys with a lease include \
+            its remaining time, which import restores. The file appears once it is complete.
             """)
 
-    @Argument(help: "The file; - or nothing for standard output.") var file = "-"
-    @Option(help: ArgumentHelp("Only keys that begin with this.", valueName: "text")) var prefix = ""
+    @Argument(help: "The output file; - or omitted for standard output.") var file = "-"
+    @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix = ""
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
@@ -42,9 +41,9 @@ struct Export: ParsableCommand, TakesBytes {
     }
 }
 
-/// Goes through all keys, page by page, at whichever node answers.
+/// Reads all keys page by page, through any available node.
 private struct ExportRun {
-    /// About so many bytes are asked for at a time.
+    /// The approximate size of each page.
     private static let pageBytes = 4 << 20
 
     var client: ClusterClient<CurlTransport>
@@ -71,7 +70,7 @@ private struct ExportRun {
             for row in page.rows { lines += row.serialized() + [10] }
             count += page.rows.count
             try write(lines)
-            // Only if somebody is to see it.
+            // Count the keys only if progress is being shown.
             if total == nil, progress.isDue { total = countAll() }
             progress.show("exported", count, of: total, "keys")
             cursor = page.items.isEmpty ? nil : page.next
@@ -79,7 +78,7 @@ private struct ExportRun {
         } while cursor != nil
     }
 
-    /// How many keys there are by now, on any node; 0 if that can't be learnt.
+    /// Returns the number of keys, from a stale read; 0 if the request fails.
     private mutating func countAll() -> Int {
         let query = "?prefix=\(percentEncoded(prefix))&count&consistency=stale"
         let answer = try? client.succeed(Call("GET", "/kv" + query)).json()

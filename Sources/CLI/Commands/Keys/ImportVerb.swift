@@ -6,20 +6,19 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Stores the keys and values of a file.
 struct Import: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Store the keys and values of a file.",
+        abstract: "Import keys and values from a file.",
         discussion: """
               parley import backup.ndjson
               gunzip <backup.ndjson.gz | parley import -
 
-            One JSON object on each line, as export writes them: key and value, or key_b64 and value_b64 for \
-            bytes that are no text. With ttl_ms, or remaining_ms, a key ends after that time unless it is \
-            put again. Empty lines mean nothing.
+            Each line is a JSON object as export writes it: key and value, or key_b64 and value_b64 for \
+            binary data. With ttl_ms or remaining_ms, the key expires after that time unless it is put \
+            again. Empty lines are ignored.
 
-            A line that can't be stored is told with its number and does not stop the others: then this \
-            exits with 1. It may be done again.
+            A line that can't be stored is reported with its number, and the import continues; the exit \
+            code is then 1. An import can safely be repeated.
             """)
 
     @Argument(help: "The file; - for standard input.") var file: String
@@ -48,26 +47,26 @@ struct Import: ParsableCommand, TakesBytes {
     }
 }
 
-/// Sends lines in groups, at whichever node answers, and those of keys with a lease one by one: the cluster
-/// takes each of them as a command of its own.
+/// Sends lines in batches through any available node. Keys with a lease are sent one by one, because the
+/// cluster applies each as a separate command.
 private struct ImportRun {
-    /// A group has no more bytes than about this.
+    /// The approximate maximum size of a batch.
     private static let groupBytes = 256 << 10
     /// Longer than the line of any value that can be stored.
     private static let lineBytes = 16 << 20
-    /// So many failures are told one by one.
+    /// The maximum number of failures that are reported individually.
     private static let tellAtMost = 20
-    /// For how long a cluster that does not answer is asked again.
+    /// How long to retry while the cluster is unavailable.
     private static let patience = Instant.Span.seconds(30)
 
     var client: ClusterClient<CurlTransport>
-    /// How many lines there were that are not empty.
+    /// The number of non-empty lines read.
     private(set) var lines = 0
     private(set) var stored = 0
     private(set) var failed = 0
     private var group: [UInt8] = []
     private var numbers: [Int] = []
-    /// Bytes of the lines that were dealt with, and of all if that is known.
+    /// The bytes processed so far, and the total if known.
     private var (done, total): (Int, Int?) = (0, nil)
     private var progress = Progress()
 
@@ -100,8 +99,10 @@ private struct ImportRun {
     private mutating func add(_ line: [UInt8], _ number: Int) throws(CommandFailure) {
         if line.allSatisfy({ $0 == 32 || $0 == 9 || $0 == 13 }) { return }
         lines += 1
-        guard line.count < Self.lineBytes else { return fail(number, "it is longer than any key and value") }
-        // The same key may come again further on, and the last one counts.
+        guard line.count < Self.lineBytes else {
+            return fail(number, "the line exceeds the maximum size of a key and value")
+        }
+        // Preserve the order: a key may appear again later, and its last value wins.
         let isAlone = isLeased(line)
         if isAlone || group.count + line.count > Self.groupBytes { try send() }
         group += line + [10]
@@ -109,7 +110,7 @@ private struct ImportRun {
         if isAlone { try send() }
     }
 
-    /// Whether a key ends by itself. What is no JSON is left to the node, which says what is wrong.
+    /// Whether the line's key has a TTL or a lease. Invalid JSON is left for the node to report.
     private func isLeased(_ line: [UInt8]) -> Bool {
         do throws(JSONError) {
             var reader = try JSONReader(line)
@@ -125,7 +126,7 @@ private struct ImportRun {
     private mutating func fail(_ line: Int, _ reason: String) {
         failed += 1
         guard failed <= Self.tellAtMost else { return }
-        let rest = failed == Self.tellAtMost ? "; further ones are only counted" : ""
+        let rest = failed == Self.tellAtMost ? "; further failures are only counted" : ""
         Terminal.write("parley: line \(line): \(reason)\(rest)\n", to: STDERR_FILENO)
     }
 
@@ -143,7 +144,7 @@ private struct ImportRun {
         }
     }
 
-    /// Sends the group, again and again until a node can answer.
+    /// Sends the batch, retrying while the cluster is unavailable.
     private mutating func insist(_ key: String) throws(CommandFailure) -> ImportReport {
         let end = Clock.now() + Self.patience
         while true {

@@ -6,13 +6,12 @@ public import ParleyClient
 import Platform
 import Primitives
 
-/// Stores a value.
 struct Put: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         abstract: "Store a value under a key.",
         discussion: """
-            The value is an argument, a file's contents (--file) or what standard input \
-            brings (-). It is stored byte for byte.
+            The value is an argument, a file's contents (--file) or standard input (-). It is stored byte \
+            for byte.
 
               parley put config/db host=db1
               parley put config/db --if-revision 2 host=db2
@@ -20,25 +19,25 @@ struct Put: ParsableCommand, TakesBytes {
               parley put code --ttl 60s 1234
               parley put report --fence cron:17 done     only with the token of lock cron
 
-            Without a condition or a fence it is sent to another node when the first gives no \
-            answer, under an idempotency key, so that it counts once.
+            Without a condition or a fence, the write is retried on another node if the first does not \
+            respond. An idempotency key ensures that it is applied once.
 
-            Exits with 4 if the condition does not hold or a fence's token is not current, and \
-            with 5 if the cluster is unavailable or the outcome is unknown: then the value may or \
-            may not have been stored.
+            Exits with 4 if the condition fails or a fencing token is not current, and with 5 if the \
+            cluster is unavailable or the outcome is unknown. In the last case the value may or may not \
+            have been stored.
             """)
 
     @Argument(help: "The key.") var key: String
     @Argument(help: "The value; - for standard input.") var value: String?
-    @Option(help: ArgumentHelp("Take the value from this file.", valueName: "path")) var file: String?
+    @Option(help: ArgumentHelp("Read the value from this file.", valueName: "path")) var file: String?
     @Option(help: ArgumentHelp("Only if the key was last changed at this revision.", valueName: "revision"))
     var ifRevision: UInt64?
-    @Flag(help: "Only if there is no such key.") var ifAbsent = false
+    @Flag(help: "Only if the key does not exist.") var ifAbsent = false
     @OptionGroup(title: "Lease") var lease: KeyLeaseOptions
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    /// The most that a value may hold; the servers' own limit is lower.
+    /// The maximum value size to read; the server's limit is lower.
     private static let limit = 16 << 20
 
     func validate() throws {
@@ -82,7 +81,6 @@ struct Put: ParsableCommand, TakesBytes {
     }
 }
 
-/// Reads a value.
 struct Get: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         abstract: "Print the value of a key.",
@@ -92,13 +90,13 @@ struct Get: ParsableCommand, TakesBytes {
             """)
 
     @Argument(help: "The key.") var key: String
-    @Option(help: ArgumentHelp("How fresh the answer must be: linearizable or stale.", valueName: "level"))
+    @Option(help: ArgumentHelp("The read consistency: linearizable or stale.", valueName: "level"))
     var consistency = Consistency.linearizable
-    @Option(help: ArgumentHelp("The value as it was at this revision.", valueName: "revision"))
+    @Option(help: ArgumentHelp("Read the value as of this revision.", valueName: "revision"))
     var revision: UInt64?
     @Option(
         help: ArgumentHelp(
-            "The value as it was at this time, such as 2026-11-22T10:00:00Z.", valueName: "instant"))
+            "Read the value as of this time, such as 2026-11-22T10:00:00Z.", valueName: "instant"))
     var at: String?
     @Flag(help: "Print revisions, version and size instead of the value.") var meta = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -135,13 +133,12 @@ struct Get: ParsableCommand, TakesBytes {
 
 extension Consistency: ExpressibleByArgument {}
 
-/// Takes a key away.
 struct Delete: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         abstract: "Delete a key.",
         discussion: """
-            Exits with 3 if there was no such key, and with 4 if the condition does not hold or a \
-            fence's token is not current.
+            Exits with 3 if there was no such key, and with 4 if the condition fails or a fencing token is \
+            not current.
             """)
 
     @Argument(help: "The key.") var key: String
@@ -165,20 +162,19 @@ struct Delete: ParsableCommand, TakesBytes {
     }
 }
 
-/// Lists keys.
 struct List: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         abstract: "List keys and their values.",
         discussion: """
-            One line for each key: the key, a tab, its value, with control characters and \
-            bytes that are no text as escapes. With --json, one JSON object for each page. \
-            All pages show the same revision.
+            Prints one line for each key: the key, a tab and the value. Control characters and invalid \
+            UTF-8 are escaped. With --json, prints one JSON object for each page. All pages show the same \
+            revision.
             """)
 
-    @Option(help: ArgumentHelp("Only keys that begin with this.", valueName: "text")) var prefix = ""
+    @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix = ""
     @Flag(help: "Print only the keys.") var keys = false
-    @Option(help: ArgumentHelp("At most so many.", valueName: "number")) var limit: Int?
-    @Option(help: ArgumentHelp("How fresh the answer must be: linearizable or stale.", valueName: "level"))
+    @Option(help: ArgumentHelp("The maximum number of keys.", valueName: "number")) var limit: Int?
+    @Option(help: ArgumentHelp("The read consistency: linearizable or stale.", valueName: "level"))
     var consistency = Consistency.linearizable
     @OptionGroup(title: "Connection") var connection: ClientOptions
 

@@ -2,29 +2,28 @@ import ArgumentParser
 import CLISupport
 import ParleyClient
 
-/// Reads and writes many keys at once.
 struct TransactionCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "txn",
-        abstract: "Read and write many keys at once, if guards hold.",
+        abstract: "Run a conditional transaction on several keys.",
         discussion: """
-            The transaction is JSON as POST /txn takes it, an argument or what standard \
-            input brings (-). The answer is printed as it came.
+            The transaction is the JSON body of POST /txn, given as an argument or on standard input (-). \
+            The response is printed unchanged.
 
               parley txn '{"if": [{"key":"a","value":"10"}],
                 "then": [{"put":{"key":"a","value":"5"}},{"incr":{"key":"b","by":5}}],
                 "else": [{"get":{"key":"a"}}]}'
 
-            Exits with 4 if the guards do not hold and there is no else, or a fence's token is \
-            not current, and with 5 if the cluster is unavailable or the outcome is unknown.
+            Exits with 4 if the conditions fail and there is no else, or if a fencing token is not \
+            current. Exits with 5 if the cluster is unavailable or the outcome is unknown.
             """)
 
     @Argument(help: "The transaction; - for standard input.") var transaction: String
-    @Flag(help: "Tell what would be, and change nothing.") var dryRun = false
+    @Flag(help: "Show the result without applying any change.") var dryRun = false
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    /// The most that a request's body may hold.
+    /// The maximum size of a request body.
     private static let limit = 2 << 20
 
     func run() throws {

@@ -5,38 +5,37 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Shows changes as they happen.
 struct Watch: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
-        abstract: "Show changes as they happen, or run a command at each.",
+        abstract: "Show changes as they happen, or run a command for each.",
         discussion: """
-            One line for each change: its revision, put or delete, the key and the value, \
-            with tabs between them, and control characters and bytes that are no text as \
-            escapes. With --json, the lines of GET /watch as they come.
+            Prints one tab-separated line for each change: the revision, put or delete, the key and the \
+            value. Control characters and invalid UTF-8 are escaped. With --json, prints the lines of GET \
+            /watch unchanged.
 
               parley watch --prefix config/
               parley watch --key config/db --from 42 --max 1
               parley watch --prefix config/ -- sh -c 'echo "$PARLEY_KEY" && ./reload'
 
-            A command is run for one change after the other. It gets the value on its standard input, and \
+            A command is run for one change at a time. It gets the value on standard input, and \
             PARLEY_EVENT (put, delete or item), PARLEY_KEY and PARLEY_REVISION in its environment. If it \
-            fails that is said, and the next change comes.
+            fails, the failure is reported and the watch continues.
 
-            When a node fails, the next endpoint goes on where it stopped: nothing is left \
-            out, and only the changes of a revision that was interrupted come twice. It \
-            reconnects until it is stopped, and says so on standard error. Ends with 1 if \
-            what comes next was compacted, and with 5 if no node answers at its start.
+            If a node fails, the watch resumes at the next endpoint. No change is skipped, and only the \
+            changes of an interrupted revision are repeated. It reconnects until it is stopped, and \
+            reports that on standard error. Exits with 1 if the next revision has been compacted, and with \
+            5 if no node responds at the start.
             """)
 
-    @Option(help: "One key.") var key: String?
-    @Option(help: ArgumentHelp("Only keys that begin with this.", valueName: "text")) var prefix: String?
-    @Option(help: ArgumentHelp("Begin with this revision.", valueName: "revision")) var from: UInt64?
-    @Flag(help: "Begin with the present items.") var snapshot = false
+    @Option(help: "Watch this key.") var key: String?
+    @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix: String?
+    @Option(help: ArgumentHelp("Start at this revision.", valueName: "revision")) var from: UInt64?
+    @Flag(help: "Start with the current keys and values.") var snapshot = false
     @Option(help: ArgumentHelp("Only puts, or only deletions.", valueName: "put|delete")) var only: String?
-    @Flag(help: "Leave out the values.") var keys = false
-    @Flag(help: "Tell what was there before.") var prev = false
-    @Option(help: ArgumentHelp("End after so many revisions.", valueName: "number")) var max: Int?
-    @Argument(parsing: .postTerminator, help: "What to run at each change, after --.")
+    @Flag(help: "Omit the values.") var keys = false
+    @Flag(help: "Also show the previous value.") var prev = false
+    @Option(help: ArgumentHelp("Exit after this many revisions.", valueName: "number")) var max: Int?
+    @Argument(parsing: .postTerminator, help: "The command to run for each change, after --.")
     var command: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -50,7 +49,7 @@ struct Watch: ParsableCommand, TakesBytes {
         if let from, from < 1 { throw ValidationError("--from 0: revisions begin with 1") }
         if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
         if let only, only != "put", only != "delete" {
-            throw ValidationError("--only \(only): it is put or delete")
+            throw ValidationError("--only \(only): it must be put or delete")
         }
     }
 

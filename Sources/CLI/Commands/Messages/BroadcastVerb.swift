@@ -3,18 +3,18 @@ import CLISupport
 import Glibc
 import ParleyClient
 
-/// Messages to all nodes at once.
 struct BroadcastVerb: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         commandName: "broadcast",
-        abstract: "Say something to all nodes; it comes to their inboxes.",
+        abstract: "Broadcast a message to the inboxes of all nodes.",
         discussion: """
               parley broadcast --abstraction uniform "maintenance at noon"
               parley broadcast --abstraction atomic --channel orders -
 
-            best_effort: everywhere if this node stays up. reliable: by all nodes that stay up, or by none. \
-            uniform: by all if any node has heard it, also one that crashed since. causal: reliable, and \
-            after what this node had heard before. atomic: in the same order everywhere, through the log.
+            best_effort: delivered everywhere if the sending node stays up. reliable: delivered by all \
+            nodes that stay up, or by none. uniform: delivered by all if any node delivered it, even one \
+            that has crashed since. causal: reliable, and after the messages that the sending node had \
+            already delivered. atomic: delivered in the same order everywhere, through the Raft log.
             """)
 
     enum Abstraction: String, ExpressibleByArgument, CaseIterable {
@@ -22,10 +22,10 @@ struct BroadcastVerb: ParsableCommand, TakesBytes {
         case reliable, uniform, causal, atomic
     }
 
-    @Option(help: "What is to hold of it.") var abstraction: Abstraction
-    @Option(help: "A name that keeps streams of messages apart.") var channel: String?
-    @Option(help: "Who says it: the node's name unless given.") var from: String?
-    @Argument(help: "What is said; - reads it from standard input.") var body: String
+    @Option(help: "The delivery guarantee.") var abstraction: Abstraction
+    @Option(help: "The channel, which separates streams of messages.") var channel: String?
+    @Option(help: "The sender. (default: the node's name)") var from: String?
+    @Argument(help: "The message; - for standard input.") var body: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {

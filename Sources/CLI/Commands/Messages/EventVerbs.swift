@@ -4,29 +4,27 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// News that spread without a leader and without a quorum.
 struct EventsVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
-        abstract: "Publish news to all nodes, look at them, follow them.",
+        abstract: "Publish, list and follow events that are gossiped to all nodes.",
         discussion: """
               parley events publish deploy v42
               parley events list --topic deploy
               parley events follow --topic deploy
               parley events show 1-18f2a-7
 
-            Events spread from node to node without a leader and without a quorum, are kept in memory for \
-            their time to live, and reach those who were away.
+            Events spread from node to node without a leader or a quorum. They are kept in memory until \
+            they expire, and reach nodes that were unreachable at first.
             """,
         subcommands: [Publish.self, List.self, Follow.self, Show.self],
         defaultSubcommand: List.self)
 
-    /// Publishes one.
     struct Publish: ParsableCommand, TakesBytes {
         static let configuration = CommandConfiguration(abstract: "Publish an event; prints its id.")
-        @Argument(help: "What it is about.") var topic: String
-        @Argument(help: "What is published, up to 4 KiB; - reads it from standard input.") var body = "-"
-        @Option(help: ArgumentHelp("How long it is kept, 1h unless said.", valueName: "duration"))
+        @Argument(help: "The event's topic.") var topic: String
+        @Argument(help: "The event's body, up to 4 KiB; - for standard input.") var body = "-"
+        @Option(help: ArgumentHelp("How long the event is kept. (default: 1h)", valueName: "duration"))
         var ttl: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -38,28 +36,27 @@ struct EventsVerb: ParsableCommand {
         }
     }
 
-    /// Lists what a node has.
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List what a node has.")
+        static let configuration = CommandConfiguration(abstract: "List the events that a node has.")
         @Option(help: "Only events of this topic.") var topic: String?
-        @Option(help: ArgumentHelp("Only what came after this event.", valueName: "id")) var after: String?
+        @Option(help: ArgumentHelp("Only events after this one.", valueName: "id")) var after: String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws { try list(eventsCall(topic, after: after), as: .events, output, connection) }
     }
 
-    /// Tells of each that comes.
     struct Follow: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show each event as it comes, one line of JSON each.",
+            abstract: "Print each event as it arrives, as a line of JSON.",
             discussion: """
-                Without --after, those that the node keeps come first. When it fails the next endpoint goes \
-                on; since each node has an order of its own, some may then come twice.
+                Without --after, starts with the events that the node has. If the node fails, the command \
+                continues at the next endpoint. Each node has its own order, so some events may then be \
+                repeated.
                 """)
         @Option(help: "Only events of this topic.") var topic: String?
-        @Option(help: ArgumentHelp("Only what came after this event.", valueName: "id")) var after: String?
-        @Option(help: ArgumentHelp("End after so many.", valueName: "number")) var max: Int?
+        @Option(help: ArgumentHelp("Only events after this one.", valueName: "id")) var after: String?
+        @Option(help: ArgumentHelp("Exit after this many events.", valueName: "number")) var max: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func validate() throws {
@@ -71,7 +68,7 @@ struct EventsVerb: ParsableCommand {
             var last = after
             var left = max ?? .max
             while left > 0 {
-                // What there is; then, if that is nothing, what comes next.
+                // Fetch the existing events; if there are none, wait for the next one.
                 var call = eventsCall(topic, after: last)
                 call.query.append(("max", "\(min(left, 100))"))
                 let body = try poller.poll(call).body
@@ -91,10 +88,9 @@ struct EventsVerb: ParsableCommand {
         }
     }
 
-    /// Shows who has one.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show which nodes have an event. Ask the node that published it.")
+            abstract: "Show which nodes have an event. Query the node that published it.")
         @Argument(help: "The event's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 

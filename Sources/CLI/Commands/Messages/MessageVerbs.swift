@@ -5,7 +5,6 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Messages to nodes.
 struct SendVerb: ParsableCommand, TakesBytes {
     static let configuration = CommandConfiguration(
         commandName: "send",
@@ -15,30 +14,31 @@ struct SendVerb: ParsableCommand, TakesBytes {
               parley send n2,n3 --ordering fifo --channel orders -
               parley sent 01JDABCDEFGHJKMNPQRSTVWXYZ
 
-            unreliable: sent once. stubborn: again and again until --ttl is over or it is taken; it may come \
-            more than once. reliable: until it is acknowledged; it comes once while both processes live. \
-            logged: kept by a majority of nodes until it is taken; it survives crashes, and comes in one \
-            order to all.
+            unreliable: sent once. stubborn: resent until --ttl expires or the message is consumed; it may \
+            arrive more than once. reliable: resent until it is acknowledged; it arrives once as long as \
+            neither process restarts. logged: stored on a majority of nodes until it is consumed; it \
+            survives crashes, and all recipients see the same order.
             """)
 
     enum Delivery: String, ExpressibleByArgument, CaseIterable { case unreliable, stubborn, reliable, logged }
     enum Ordering: String, ExpressibleByArgument, CaseIterable { case none, fifo, causal, total }
 
-    @Argument(help: "A node, several with commas between them, or * for all others.") var to: String
-    @Argument(help: "What is said; - reads it from standard input.") var body: String
-    @Option(help: "What is promised: reliable unless the order is that of the log.") var delivery: Delivery?
-    @Option(help: "In what order it comes: none unless said.") var ordering: Ordering?
-    @Option(help: "A name that keeps streams of messages apart.") var channel: String?
-    @Option(help: "Who says it: the node's name unless given.") var from: String?
-    @Option(help: ArgumentHelp("For how long it is sent, 1h unless said.", valueName: "duration"))
+    @Argument(help: "A node, a comma-separated list of nodes, or * for all others.") var to: String
+    @Argument(help: "The message; - for standard input.") var body: String
+    @Option(help: "The delivery guarantee. (default: reliable, or logged for total order)") var delivery:
+        Delivery?
+    @Option(help: "The delivery order. (default: none)") var ordering: Ordering?
+    @Option(help: "The channel, which separates streams of messages.") var channel: String?
+    @Option(help: "The sender. (default: the node's name)") var from: String?
+    @Option(help: ArgumentHelp("How long to keep trying to deliver it. (default: 1h)", valueName: "duration"))
     var ttl: String?
-    @Option(help: "An idempotency key: sent again under it, the message comes once.") var key: String?
-    @Flag(help: "Wait until it is known what became of it.") var wait = false
+    @Option(help: "An idempotency key: retries with the same key deliver the message once.") var key: String?
+    @Flag(help: "Wait until the outcome of the delivery is known.") var wait = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func validate() throws {
         guard key == nil || !to.contains(",") else {
-            throw ValidationError("--key is for one recipient, or *")
+            throw ValidationError("--key needs a single recipient, or *")
         }
     }
 
@@ -59,18 +59,16 @@ struct SendVerb: ParsableCommand, TakesBytes {
     }
 }
 
-/// What became of a message.
 struct SentVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sent",
-        abstract: "Show what became of a message. Ask the node that was given it.")
+        abstract: "Show a message's delivery status. Query the node that accepted it.")
     @Argument(help: "The message's id.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws { try show(Call("GET", "/messages/\(percentEncoded(id.rawBytes))"), connection) }
 }
 
-/// What came for a node.
 struct InboxVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "inbox",
@@ -80,16 +78,19 @@ struct InboxVerb: ParsableCommand {
               parley inbox n2 --follow
               parley inbox n2 --ack 01JDABCDEFGHJKMNPQRSTVWXYZ
 
-            Messages stay until they are taken (--take, --follow) or acknowledged (--ack, --upto).
+            Messages stay in the inbox until they are consumed (--take, --follow) or acknowledged (--ack, \
+            --upto).
             """)
     @Argument(help: "The node, or the participant.") var name: String
-    @Option(help: "Only those of this channel.") var channel: String?
-    @Option(help: ArgumentHelp("So many at most, 10 unless said.", valueName: "number")) var max: Int?
-    @Option(help: ArgumentHelp("Wait so long for one to come.", valueName: "duration")) var wait: String?
-    @Flag(help: "Take out what is shown.") var take = false
-    @Flag(help: "Go on with what comes, a line of JSON each; it is taken out.") var follow = false
-    @Option(help: ArgumentHelp("Take this one out.", valueName: "id")) var ack: String?
-    @Option(help: ArgumentHelp("Take this one out, and all before it.", valueName: "id")) var upto: String?
+    @Option(help: "Only messages of this channel.") var channel: String?
+    @Option(help: ArgumentHelp("The maximum number of messages. (default: 10)", valueName: "number")) var max:
+        Int?
+    @Option(help: ArgumentHelp("How long to wait for a message.", valueName: "duration")) var wait: String?
+    @Flag(help: "Remove the messages that are shown.") var take = false
+    @Flag(help: "Keep consuming new messages, printing each as a line of JSON.") var follow = false
+    @Option(help: ArgumentHelp("Acknowledge this message.", valueName: "id")) var ack: String?
+    @Option(help: ArgumentHelp("Acknowledge this message and all earlier ones.", valueName: "id")) var upto:
+        String?
     @OptionGroup var output: TableOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -97,7 +98,7 @@ struct InboxVerb: ParsableCommand {
         if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
         guard ack == nil || upto == nil else { throw ValidationError("--ack and --upto exclude each other") }
         guard ack ?? upto == nil || (channel == nil && max == nil && wait == nil && !take && !follow) else {
-            throw ValidationError("--ack and --upto take nothing else")
+            throw ValidationError("--ack and --upto can't be combined with other options")
         }
     }
 

@@ -1,11 +1,10 @@
 import ArgumentParser
 import ParleyClient
 
-/// What can be done with participants.
 struct ParticipantCommands: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "participant",
-        abstract: "Client processes with a name, to which others can send messages.",
+        abstract: "Manage participants: named client processes that can receive messages.",
         discussion: """
               parley participant register a --ttl 1h
               parley send a hello --from b
@@ -15,8 +14,8 @@ struct ParticipantCommands: ParsableCommand {
               parley participant step a --state '{"balance":90}' --send b=10
               parley participant snapshot
 
-            A participant has its home at the node where it is registered: there its inbox and its state \
-            are kept, in memory. It ends with its lease unless it is registered again in time.
+            A participant's home is the node where it registered, which keeps its inbox and its state in \
+            memory. The participant expires with its lease unless it registers again in time.
             """,
         subcommands: [
             ParticipantRegister.self, ParticipantList.self, ParticipantShow.self, ParticipantStateVerb.self,
@@ -24,16 +23,16 @@ struct ParticipantCommands: ParsableCommand {
         ])
 }
 
-/// Makes a participant known.
 struct ParticipantRegister: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "register", abstract: "Make a participant known, or begin its time anew.")
+        commandName: "register", abstract: "Register a participant, or renew its registration.")
 
-    @Argument(help: "Its name.") var name: String
+    @Argument(help: "The participant's name.") var name: String
     @Option(
-        help: ArgumentHelp("How long it lasts unless registered again, 30s if not said.", valueName: "time"))
+        help: ArgumentHelp(
+            "How long the registration lasts without renewal. (default: 30s)", valueName: "time"))
     var ttl: String?
-    @Flag(help: "If it is known: make the node that is asked its home.") var move = false
+    @Flag(help: "If it is already registered, move its home to the node that is contacted.") var move = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
@@ -44,10 +43,9 @@ struct ParticipantRegister: ParsableCommand {
     }
 }
 
-/// Lists participants.
 struct ParticipantList: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the participants that are known.")
+        commandName: "list", abstract: "List the registered participants.")
 
     @OptionGroup var page: PageOptions
     @OptionGroup var output: TableOptions
@@ -58,24 +56,22 @@ struct ParticipantList: ParsableCommand {
     }
 }
 
-/// Shows a participant.
 struct ParticipantShow: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show where a participant's home is, and its lease.")
+        commandName: "show", abstract: "Show a participant's home node and lease.")
 
-    @Argument(help: "Its name.") var name: String
+    @Argument(help: "The participant's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws { try show(Call("GET", Call.path("/participants", name)), connection) }
 }
 
-/// Shows or changes what a participant shows of itself.
 struct ParticipantStateVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "state", abstract: "Show a participant's state, or let it show another.")
+        commandName: "state", abstract: "Show or set a participant's state.")
 
-    @Argument(help: "Its name.") var name: String
-    @Argument(help: "The state, as JSON of up to 64 KiB; without it the present one is shown.") var state:
+    @Argument(help: "The participant's name.") var name: String
+    @Argument(help: "The new state, as JSON of up to 64 KiB; omit it to show the current state.") var state:
         String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -87,12 +83,11 @@ struct ParticipantStateVerb: ParsableCommand {
     }
 }
 
-/// Removes a participant.
 struct ParticipantRemove: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove a participant, with its inbox and its state.")
 
-    @Argument(help: "Its name.") var name: String
+    @Argument(help: "The participant's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws { try show(Call("DELETE", Call.path("/participants", name)), connection) }

@@ -1,4 +1,4 @@
-// What `parley lock watch` and `parley elect watch` have in common.
+// Code shared by `parley lock watch` and `parley elect watch`.
 
 import ArgumentParser
 import CLISupport
@@ -7,17 +7,17 @@ import ParleyClient
 import Primitives
 
 let watchDiscussion = """
-    Each line is the JSON of how it stands. When a node fails, the next endpoint goes on with the state as \
-    it is then: states may be left out, and the latest always comes. It reconnects until it is stopped; it \
-    ends with 5 only if no node answers at its start.
+    Each line is the current state as JSON. If a node fails, the watch resumes at the next endpoint with \
+    the state at that time: intermediate states may be skipped, but the latest is always printed. It \
+    reconnects until it is stopped, and exits with 5 only if no node responds at the start.
     """
 
-/// Refuses a number of states that means nothing.
+/// Rejects a `--max` below 1.
 func checkStates(_ most: Int?) throws {
     if let most, most < 1 { throw ValidationError("--max \(most): it must be at least 1") }
 }
 
-/// Shows the states of a lock or an election as they come.
+/// Prints the states of a lock or an election as they change.
 func followStates(
     _ kind: SeatKind, _ name: String, _ most: Int?, _ connection: ClientOptions
 ) throws {
@@ -27,7 +27,7 @@ func followStates(
     var last: [UInt8] = []
     try calling { () throws(ClientError) in
         try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
-            // Signs of life tell nothing, and a new stream begins with what may be known.
+            // Skip heartbeats, and an unchanged state at the start of a new stream.
             guard line.json["name"] != nil, line.bytes != last else { return true }
             last = line.bytes
             Terminal.write(line.bytes + [10])

@@ -3,23 +3,22 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// A step of a participant.
 struct ParticipantStepVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "step",
-        abstract: "Take messages out, show another state and send messages, all at once or not at all.",
+        abstract: "Atomically consume messages, update the state and send messages.",
         discussion: """
               parley participant step a --state '{"balance":90}' --send b=10
               parley participant step b --take 01JDABCDEFGHJKMNPQRSTVWXYZ --state 10
 
-            No snapshot falls between the parts of a step.
+            A snapshot sees either all of a step or none of it.
             """)
 
-    @Argument(help: "Its name.") var name: String
-    @Option(help: ArgumentHelp("A message in its inbox; may be repeated.", valueName: "id"))
+    @Argument(help: "The participant's name.") var name: String
+    @Option(help: ArgumentHelp("A message to consume; may be repeated.", valueName: "id"))
     var take: [String] = []
     @Option(help: "The state, as JSON of up to 64 KiB.") var state: String?
-    @Option(help: ArgumentHelp("To whom, and what is said; may be repeated.", valueName: "name=text"))
+    @Option(help: ArgumentHelp("A recipient and a message; may be repeated.", valueName: "name=text"))
     var send: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -51,16 +50,15 @@ struct ParticipantStepVerb: ParsableCommand {
     }
 }
 
-/// A global snapshot.
 struct ParticipantSnapshot: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Show all states, and the messages between them, along a consistent cut.",
+        abstract: "Take a consistent global snapshot of all states and in-flight messages.",
         discussion: """
               parley participant snapshot --timeout 2s
 
-            Nobody stops for it, and yet no message is received in it before it was sent. Who does not \
-            answer in time is named under missing.
+            No participant is paused, yet the snapshot never shows a message as received but not sent. \
+            Those that do not respond in time are listed under missing.
             """)
 
     @OptionGroup(title: "Connection") var connection: ClientOptions

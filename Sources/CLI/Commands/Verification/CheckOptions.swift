@@ -2,29 +2,29 @@ package import ArgumentParser
 package import CLISupport
 import Primitives
 
-/// What `parley check` takes.
+/// The options of `parley check`.
 package struct CheckOptions: ParsableArguments {
     package static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Judge whether a cluster keeps its promises to its clients.",
+        abstract: "Check that a running cluster is linearizable.",
         discussion: """
-            Many clients put, get, delete, count and list a few keys of their own on a cluster \
-            that runs, through all of its endpoints at once. What they ask and are told is \
-            written to a file, and then judged by two checkers: is there one order of all \
-            operations that explains every answer? Stale reads may be old but must have been \
-            true, and what was answered with "applied":"no" must not have happened.
+            Concurrent clients put, get, delete, increment and list a few dedicated keys through all \
+            endpoints. Their requests and responses are written to a history file. Two checkers then \
+            verify that one order of all operations explains every response. Stale reads may return old \
+            values, but only ones that were once current, and a write that got "applied":"no" must not \
+            have taken effect.
 
               parley check
               parley check --endpoints http://a:7071,http://b:7071 --duration 5m
               parley check --history parley-check-20261122T105233120Z.jsonl
 
-            Break things while it runs: kill nodes, pause them, cut links, fill disks. Whoever \
-            gets no answer notes that nobody knows, and goes on elsewhere. Ctrl-C ends the \
-            clients and judges what there is.
+            Inject failures while it runs: kill or pause nodes, cut links, fill disks. A client that gets \
+            no response records an unknown outcome and continues at another node. Ctrl-C stops the clients \
+            and checks the history so far.
 
-            Exit codes: 0 linearizable, 1 violation (the evidence is printed), 2 wrong usage or \
-            no history file, 5 no verdict: the cluster gave no answers, the search came to its \
-            limit, or it was stopped.
+            Exit codes: 0 linearizable, 1 violation (the evidence is printed), 2 invalid usage or no \
+            history file, 5 no verdict: the cluster did not respond, the search reached its limit, or it \
+            was interrupted.
             """)
 
     @OptionGroup(title: "Cluster") package var target: Target
@@ -34,18 +34,21 @@ package struct CheckOptions: ParsableArguments {
     package struct Target: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "The nodes; all are asked. Environment: PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)",
+                """
+                The nodes; all of them are used. Environment: PARLEY_ENDPOINTS. (default: \
+                http://127.0.0.1:7071)
+                """,
                 valueName: "url,…"))
         package var endpoints: String?
         @Option(
             help: ArgumentHelp(
-                "What the keys begin with; nobody else's may. (default: parley-check/ and a random number)",
+                "The key prefix, which no other client may use. (default: parley-check/ and a random number)",
                 valueName: "text"))
         package var prefix: String?
-        @Flag(help: "Leave the keys there at the end. They always stay after a violation.") package var keep =
+        @Flag(help: "Keep the keys at the end. They are always kept after a violation.") package var keep =
             false
         @Flag(
-            help: "Nobody else writes to the cluster meanwhile: each revision must be one of this check's.")
+            help: "Assume no other writers: every revision must come from this check.")
         package var exclusive = false
 
         package init() {}
@@ -53,47 +56,48 @@ package struct CheckOptions: ParsableArguments {
 
     package struct Load: ParsableArguments {
         @Option(
-            help: ArgumentHelp("How many clients, each with one operation at a time.", valueName: "number"))
+            help: ArgumentHelp(
+                "The number of clients, each with one operation at a time.", valueName: "number"))
         package var clients = 10
-        @Option(help: ArgumentHelp("How long they go on.", valueName: "time"))
+        @Option(help: ArgumentHelp("How long the clients run.", valueName: "time"))
         package var duration = TimeSpan(.seconds(20))
         @Option(
-            help: ArgumentHelp("End them after so many operations, if that is sooner.", valueName: "number"))
+            help: ArgumentHelp("Stop early after this many operations.", valueName: "number"))
         package var operations = 200_000
         @Option(
             help: ArgumentHelp(
-                "Operations a second of all clients; 0: as fast as it goes.", valueName: "number"))
+                "Total operations per second; 0 for no limit.", valueName: "number"))
         package var rate = 1000
         @Option(
             help: ArgumentHelp(
-                "How many keys at a time; the fewer, the more contention. (default: one for eight clients, "
-                    + "but at least 8)", valueName: "number"))
+                "The number of keys in use at a time; fewer keys mean more contention. (default: one "
+                    + "per eight clients, but at least 8)", valueName: "number"))
         package var keys: Int?
-        @Option(help: ArgumentHelp("Of 100 operations, how many are reads.", valueName: "number"))
+        @Option(help: ArgumentHelp("The percentage of operations that are reads.", valueName: "number"))
         package var reads = 50
-        @Option(help: ArgumentHelp("Of 100 reads, how many may be stale.", valueName: "number"))
+        @Option(help: ArgumentHelp("The percentage of reads that may be stale.", valueName: "number"))
         package var stale = 20
-        @Option(help: ArgumentHelp("How long an operation may take.", valueName: "time"))
+        @Option(help: ArgumentHelp("The timeout of each operation.", valueName: "time"))
         package var timeout = TimeSpan(.seconds(2))
-        @Option(help: ArgumentHelp("Where the random choices begin. (default: random)", valueName: "number"))
+        @Option(help: ArgumentHelp("The random seed. (default: random)", valueName: "number"))
         package var seed: Seed?
 
         package init() {}
     }
 
     package struct Output: ParsableArguments {
-        @Option(help: ArgumentHelp("Judge this file instead of a cluster.", valueName: "path"))
+        @Option(help: ArgumentHelp("Check this history file instead of a cluster.", valueName: "path"))
         package var history: String?
         @Option(
             help: ArgumentHelp(
-                "Where to write the history. (default: parley-check-<time>.jsonl in this folder)",
+                "The history file to write. (default: parley-check-<time>.jsonl in the current directory)",
                 valueName: "path"))
         package var out: String?
         @Option(
             help: ArgumentHelp(
-                "How many steps the search may take for a key before it gives up.", valueName: "number"))
+                "The maximum number of search steps per key.", valueName: "number"))
         package var steps = 12_000_000
-        @Flag(help: "Print the verdict as one JSON object; how it goes is told on standard error.")
+        @Flag(help: "Print the verdict as one JSON object, and progress on standard error.")
         package var json = false
 
         package init() {}

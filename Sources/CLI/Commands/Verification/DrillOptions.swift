@@ -2,28 +2,28 @@ package import ArgumentParser
 package import CLISupport
 import Primitives
 
-/// What `parley drill` takes.
+/// The options of `parley drill`.
 package struct DrillOptions: ParsableArguments {
     package static let configuration = CommandConfiguration(
         commandName: "drill",
-        abstract: "Disturb a cluster on purpose, and measure how long its clients were without it.",
+        abstract: "Inject a fault and measure how long the cluster is unavailable.",
         discussion: """
               parley drill leader-loss
               parley drill partition --for 10s
 
             \(DrillKind.allCases.map { "\($0.rawValue): \($0.words)." }.joined(separator: "\n"))
 
-            Clients write and read through every node meanwhile. The longest time in which none of \
-            them had an answer is what the drill prints, for each node, and `parley check` judges all \
-            that they were told. The nodes must have been started with --enable-faults. A drill ends \
-            what it did, also after Ctrl-C, and takes 5 seconds longer than the disturbance.
+            During the drill, clients write and read through every node. The drill prints the longest time \
+            without a response for each node, and verifies the history as `parley check` does. The nodes \
+            must have been started with --enable-faults. A drill removes its faults, even after Ctrl-C, \
+            and takes 5 seconds longer than the fault.
 
-            Exit codes: 0 linearizable, 1 violation (the evidence is printed), 2 wrong usage, 5 no \
-            verdict: the cluster takes no faults, is not well, or did not recover.
+            Exit codes: 0 linearizable, 1 violation (the evidence is printed), 2 invalid usage, 5 no \
+            verdict: the cluster does not accept faults, is unhealthy, or did not recover.
             """)
 
-    @Argument(help: "What happens.") package var drill: DrillKind
-    @Option(help: ArgumentHelp("How long the disturbance lasts, from 1s to 60s.", valueName: "time"))
+    @Argument(help: "The fault to inject.") package var drill: DrillKind
+    @Option(help: ArgumentHelp("How long the fault lasts, from 1s to 60s.", valueName: "time"))
     package var `for` = TimeSpan(.seconds(5))
     @Option(
         help: ArgumentHelp(
@@ -32,10 +32,10 @@ package struct DrillOptions: ParsableArguments {
     package var endpoints: String?
     @Option(
         help: ArgumentHelp(
-            "Where to write what the clients saw. (default: nowhere, unless it is evidence)",
+            "The history file to write. (default: none, unless it is needed as evidence)",
             valueName: "path"))
     package var out: String?
-    @Flag(help: "Print the result as one JSON object; how it goes is told on standard error.")
+    @Flag(help: "Print the result as one JSON object, and progress on standard error.")
     package var json = false
 
     package func validate() throws {
@@ -47,7 +47,7 @@ package struct DrillOptions: ParsableArguments {
     package init() {}
 }
 
-/// What a drill does to a cluster.
+/// The fault that a drill injects.
 package enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case leaderLoss = "leader-loss"
     case followerLoss = "follower-loss"
@@ -58,17 +58,17 @@ package enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case slowDisk = "slow-disk"
     case handOver = "hand-over"
 
-    /// In words, for people.
+    /// A description for help texts and reports.
     package var words: String {
         switch self {
-        case .leaderLoss: "the leader stands still, which to all others looks like a crash"
-        case .followerLoss: "another node stands still"
-        case .partition: "the leader and as many others as make no majority are cut off from the rest"
-        case .oneWay: "a node does not hear the leader any more, but is heard by all"
-        case .slowLinks: "every message between nodes takes 50 ms longer"
-        case .lossyLinks: "three of ten messages between nodes are lost"
-        case .slowDisk: "whatever the leader writes to its disk takes 300 ms longer"
-        case .handOver: "leadership is handed to another node, as before an upgrade"
+        case .leaderLoss: "the leader is paused, which looks like a crash to the other nodes"
+        case .followerLoss: "a follower is paused"
+        case .partition: "the leader and the largest possible minority are partitioned from the rest"
+        case .oneWay: "one node stops receiving from the leader, but can still send to all nodes"
+        case .slowLinks: "every message between nodes is delayed by 50 ms"
+        case .lossyLinks: "30% of the messages between nodes are dropped"
+        case .slowDisk: "each disk write of the leader is delayed by 300 ms"
+        case .handOver: "leadership is transferred to another node, as before an upgrade"
         }
     }
 }

@@ -1,5 +1,5 @@
-// Commands of the laboratory. It is a program of its own, parley-lab, so that whoever runs a cluster need not
-// build it: this one knows its options, and hands over.
+// The verification commands. They are implemented in a separate executable, parley-lab, so that operators
+// need not build it. This program only parses their options and then executes parley-lab.
 
 import ArgumentParser
 import CLISupport
@@ -29,7 +29,7 @@ struct DrillCommand: ParsableCommand {
     func run() throws { try handOver() }
 }
 
-/// Lets parley-lab, which stands beside this program, go on in its place with the same words.
+/// Replaces this process with the parley-lab in the same directory, passing the same arguments.
 private func handOver() throws(CommandFailure) {
     let own = Spawn.ownProgram()
     let folder = own.split(separator: "/").dropLast()

@@ -1,27 +1,26 @@
 package import ArgumentParser
 package import CLISupport
 
-/// What `parley simulate` takes.
+/// The options of `parley simulate`.
 package struct SimulateOptions: ParsableArguments {
     package static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Run whole clusters in virtual time, with every fault we can name.",
+        abstract: "Simulate whole clusters deterministically, in virtual time and with faults.",
         discussion: """
-            One seed is one run, the same one on every machine. The very code that serves is \
-            run over a simulated network, simulated disks and clocks, while nodes crash, disks \
-            lie and links break; promises are checked after each step, and what clients have \
-            seen is judged at the end.
+            Each seed gives the same run on every machine. The production code runs on a simulated \
+            network, disks and clocks, while nodes crash, disks misbehave and links fail. Invariants are \
+            checked after each step, and the clients' history at the end.
 
-              parley simulate --seeds 1000            a thousand seeds from a random one on
+              parley simulate --seeds 1000            1000 seeds, from a random start
               parley simulate --seed 0x2a --trace     one run, with a line for each step
               parley simulate --profile lite --minutes 5
 
-            Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members \
-            (who come and go), scarce (thin lines, little memory), wide (50 voters), \
-            long (5 nodes, 24 h, few faults), lifecycle (bootstraps, joins, replacements, lost \
-            disks and restores, so that several histories meet).
+            Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members (membership \
+            changes), scarce (low bandwidth, little memory), wide (50 voters), long (5 nodes, 24 h, few \
+            faults), lifecycle (bootstraps, joins, replacements, lost disks and restores, so that several \
+            histories meet).
 
-            Exit code 1 if any run fails; each is told with the command that runs it again, \
+            Exits with 1 if any run fails. Each failure is reported with the command that reproduces it, \
             its last steps, and a smaller run that fails in the same way.
             """)
 
@@ -30,7 +29,7 @@ package struct SimulateOptions: ParsableArguments {
     @OptionGroup(title: "Failures") package var failures: Failures
 
     package struct Runs: ParsableArguments {
-        @Option(help: ArgumentHelp("Run this seed alone.", valueName: "number"))
+        @Option(help: ArgumentHelp("Run only this seed.", valueName: "number"))
         package var seed: Seed?
 
         @Option(
@@ -40,13 +39,13 @@ package struct SimulateOptions: ParsableArguments {
         @Option(help: ArgumentHelp("The first seed. (default: random)", valueName: "number"))
         package var from: Seed?
 
-        @Option(help: ArgumentHelp("How many processes share the work.", valueName: "number"))
+        @Option(help: ArgumentHelp("The number of parallel processes.", valueName: "number"))
         package var jobs = 2
 
-        @Option(help: ArgumentHelp("Stop after so long.", valueName: "minutes"))
+        @Option(help: ArgumentHelp("Stop after this many minutes.", valueName: "minutes"))
         package var minutes: Int?
 
-        @Flag(help: "Run 1 % of the seeds once more, in another process, and compare.")
+        @Flag(help: "Check determinism: rerun 1% of the seeds in another process.")
         package var twice = false
 
         package init() {}
@@ -60,10 +59,11 @@ package struct SimulateOptions: ParsableArguments {
             help: ArgumentHelp("How many nodes, from 1 to 64. (default: the profile's)", valueName: "number"))
         package var nodes: Int?
 
-        @Option(help: ArgumentHelp("What to leave out, as a failure tells it.", valueName: "what"))
+        @Option(help: ArgumentHelp("The parts to omit, as printed in a failure report.", valueName: "what"))
         package var reduce: String?
 
-        @Option(help: ArgumentHelp("Bring a known bug back, in a build for that.", valueName: "name"))
+        @Option(
+            help: ArgumentHelp("Enable a planted bug; needs a build that includes them.", valueName: "name"))
         package var plant: String?
 
         package init() {}
@@ -73,14 +73,14 @@ package struct SimulateOptions: ParsableArguments {
         @Flag(help: "Print a line for each step; with --seed.")
         package var trace = false
 
-        @Flag(help: "End with the first run that fails.")
+        @Flag(help: "Stop at the first failing run.")
         package var stopAtFirst = false
 
         @Option(
-            help: ArgumentHelp("How many runs to spend on making a failure smaller.", valueName: "number"))
+            help: ArgumentHelp("The maximum number of runs for shrinking a failure.", valueName: "number"))
         package var tries = 150
 
-        @Flag(help: "Print how often which rare state was reached.")
+        @Flag(help: "Print how often each coverage mark was reached.")
         package var marks = false
 
         @Flag(help: .hidden)
@@ -92,7 +92,7 @@ package struct SimulateOptions: ParsableArguments {
     package init() {}
 }
 
-/// A profile of the simulator, by its name.
+/// The values of `--profile`.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
     case lite, std, members, scarce, wide, long, lifecycle
 }

@@ -1,7 +1,7 @@
 package import ArgumentParser
 import CLISupport
 
-/// What this program starts beside itself: see ``Guardian``.
+/// The hidden subcommand that runs the ``ProcessReaper``.
 package struct GuardianCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(commandName: Guardian.word, shouldDisplay: false)
 
@@ -11,7 +11,7 @@ package struct GuardianCommand: ParsableCommand {
 
     package func validate() throws {
         guard mark.utf8.count == 16, UInt64(mark, radix: 16) != nil else {
-            throw ValidationError("parley starts this by itself")
+            throw ValidationError("this command is internal to parley")
         }
     }
 

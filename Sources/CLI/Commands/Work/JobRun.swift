@@ -1,4 +1,4 @@
-// A worker made of any command: claims parts of a job and runs the command for each.
+// Turns any command into a job worker: claims parts and runs the command for each.
 
 import ArgumentParser
 import CLISupport
@@ -13,7 +13,7 @@ private struct HeldPart {
     var number: UInt64 = 0
     var token: UInt64 = 0
     var timeout = Instant.Span.seconds(30)
-    /// What the command is to read.
+    /// The command's standard input.
     var input: [UInt8] = []
 
     init(_ answer: Answer) throws(CommandFailure) {
@@ -34,11 +34,11 @@ private struct HeldPart {
     }
 }
 
-/// Claims parts of a job, runs a command for each, and reports what came of it.
+/// Claims parts of a job, runs a command for each, and reports the results.
 struct JobRun: ~Copyable {
     /// How long to look for a node at the start. Once one has responded, an outage is waited out.
     private static let patience = Instant.Span.seconds(30)
-    /// From SIGTERM to SIGKILL.
+    /// The time between SIGTERM and SIGKILL.
     private static let grace = Instant.Span.seconds(5)
 
     private let job: String
@@ -48,7 +48,7 @@ struct JobRun: ~Copyable {
     private let signals: SignalSource
     private var poller: Poller
     private var client: ClusterClient<CurlTransport>
-    /// The signal that asked this program to end.
+    /// The termination signal that was received, if any.
     private var stopping: Int32?
     private var hasConnected = false
 
@@ -56,10 +56,10 @@ struct JobRun: ~Copyable {
     static func run(
         _ job: String, worker: String, _ command: [String], _ connection: ClientOptions
     ) throws {
-        let signals = try system("cannot take signals") { () throws(SystemError) in
+        let signals = try system("cannot set up signal handling") { () throws(SystemError) in
             try SignalSource([.terminate, .interrupt, .hangUp, .childEnded])
         }
-        let poller = try system("cannot wait") { () throws(SystemError) in try Poller() }
+        let poller = try system("cannot create a poller") { () throws(SystemError) in try Poller() }
         try system("cannot wait for signals") { () throws(SystemError) in
             try poller.add(signals.descriptor, token: 1, for: .read)
         }
@@ -84,7 +84,7 @@ struct JobRun: ~Copyable {
 
     private mutating func work() throws -> Int32 {
         while true {
-            // With a key a claim whose answer was lost is not a part lost.
+            // With an idempotency key, a retry recovers a claim whose response was lost.
             let key = "job-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
             var claim = Call(
                 "POST", Call.path("/jobs", job, "/parts/claim"), query: [("worker", worker), ("wait", "2s")],
@@ -111,7 +111,7 @@ struct JobRun: ~Copyable {
             ? 0 : 1
     }
 
-    /// Makes a call again and again until a node can answer it; nil if this program is to end.
+    /// Retries a request until a node serves it. Returns nil if a termination signal arrives.
     private mutating func insist(_ call: Call) throws(CommandFailure) -> Answer? {
         let end = Clock.now() + Self.patience
         var outage = OutageReporter()
@@ -132,7 +132,7 @@ struct JobRun: ~Copyable {
         }
     }
 
-    /// Takes the signals that have come.
+    /// Handles the pending signals.
     private mutating func hear() {
         while let signal = signals.next() { if signal != .childEnded { stopping = signal.number } }
     }
@@ -152,11 +152,12 @@ struct JobRun: ~Copyable {
         return call
     }
 
-    /// Runs the command for a part, and tells what came of it.
+    /// Runs the command for a part, and reports the result.
     private mutating func finish(_ part: HeldPart) throws {
         let end = try runCommand(part)
         if stopping != nil {
-            // Nobody waits for it to run out. If this can't be told now, its time ends it.
+            // Release the part, so that other workers need not wait. If this request fails, the claim
+            // expires.
             _ = try? client.perform(report(part, "/release"))
             return
         }
@@ -181,8 +182,8 @@ struct JobRun: ~Copyable {
         _ = try insist(report(part, "/fail", failure.rawBytes))
     }
 
-    /// How the command ended, and what it wrote; nil if somebody else did the part meanwhile, or the job is
-    /// finished.
+    /// Returns the command's termination status and output; nil if another worker completed the part or the
+    /// job has finished.
     private mutating func runCommand(_ part: HeldPart) throws -> (Ending, Tail)? {
         var process: TaskProcess
         do throws(SystemError) {
@@ -193,7 +194,7 @@ struct JobRun: ~Copyable {
                     endpoints: client.endpoints),
                 payload: part.input, guardian: guardian, waking: poller)
         } catch {
-            // It can't be run here for any part: others may.
+            // The command can't run on this machine, so leave the part to other workers.
             _ = try? client.perform(report(part, "/release"))
             throw CommandFailure(.failure, "\(command[0]): \(error)")
         }
@@ -212,7 +213,7 @@ struct JobRun: ~Copyable {
             if stopping == nil {
                 guard Clock.now() >= renewAt else { continue }
                 renewAt = Clock.now() + interval
-                // No answer is no reason to stop: the next one may come in time.
+                // Keep running without a response: the next heartbeat may succeed in time.
                 guard let answer = try? client.perform(report(part, "/heartbeat")), answer.status == 409
                 else {
                     continue

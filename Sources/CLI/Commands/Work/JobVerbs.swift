@@ -5,11 +5,10 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Jobs, whose parts many finish together.
 struct JobVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
-        abstract: "Work in parts that many workers finish together.",
+        abstract: "Manage jobs, whose parts are processed by many workers.",
         discussion: """
               parley job create --from 0 --to 1000 --size 100 --combine sum
               parley job run j-7 -- sh -c 'jq "[range(.[0];.[1])]|add"'
@@ -17,13 +16,13 @@ struct JobVerb: ParsableCommand {
 
               parley job create a.png b.png c.png --combine merge
 
-            A part or a result that is JSON is taken as it is, anything else as a text.
+            A part or a result that is valid JSON is used unchanged; anything else becomes a string.
             """,
         subcommands: [
             Create.self, ListJobs.self, Show.self, Claim.self, Done.self, Fail.self, Cancel.self, Run.self,
         ])
 
-    /// JSON as it is, anything else as a string; nil if it is not even text.
+    /// Returns valid JSON unchanged and other text as a JSON string; nil for invalid UTF-8.
     static func json(_ bytes: [UInt8]) -> [UInt8]? {
         do throws(JSONError) {
             var reader = try JSONReader(bytes)
@@ -36,33 +35,34 @@ struct JobVerb: ParsableCommand {
         }
     }
 
-    /// Begins a job.
     struct Create: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Begin a job.")
-        @Argument(help: "What there is to do, each a part.") var parts: [String] = []
-        @Option(help: ArgumentHelp("Instead: the first of many whole numbers.", valueName: "number"))
+        static let configuration = CommandConfiguration(abstract: "Create a job.")
+        @Argument(help: "The parts, one per argument.") var parts: [String] = []
+        @Option(help: ArgumentHelp("Instead of parts: the start of an integer range.", valueName: "number"))
         var from: Int64?
-        @Option(help: ArgumentHelp("What comes after the last one.", valueName: "number")) var to: Int64?
-        @Option(help: ArgumentHelp("How many of them are a part. (default: 1)", valueName: "count"))
+        @Option(help: ArgumentHelp("The end of the range (exclusive).", valueName: "number")) var to: Int64?
+        @Option(help: ArgumentHelp("The number of integers per part. (default: 1)", valueName: "count"))
         var size: UInt64?
         @Option(help: "sum, min, max, count, concat, merge, vote or none.") var combine: String?
-        @Option(help: "How many parts have to be done: all, majority or a number.") var quorum: String?
-        @Option(help: ArgumentHelp("How long a claim lasts without a sign of life.", valueName: "time"))
+        @Option(help: "How many parts must complete: all, majority or a number.") var quorum: String?
+        @Option(help: ArgumentHelp("How long a claim lasts without a heartbeat.", valueName: "time"))
         var claimTimeout: TimeSpan?
         @Option(
-            help: ArgumentHelp("A part that a worker has for so long goes to another.", valueName: "time"))
+            help: ArgumentHelp("Also give a part to another worker after this time.", valueName: "time"))
         var backupAfter: TimeSpan?
-        @Option(help: ArgumentHelp("After so many failures of a part the job fails.", valueName: "count"))
+        @Option(help: ArgumentHelp("Fail the job after this many failures of one part.", valueName: "count"))
         var maxAttempts: UInt64?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func validate() throws {
-            guard (from == nil) == (to == nil) else { throw ValidationError("--from and --to go together") }
+            guard (from == nil) == (to == nil) else {
+                throw ValidationError("--from and --to must be used together")
+            }
             guard parts.isEmpty != (from == nil) else {
-                throw ValidationError("a job has parts, or --from and --to")
+                throw ValidationError("specify either parts, or --from and --to")
             }
             guard size == nil || from != nil else {
-                throw ValidationError("--size goes with --from and --to")
+                throw ValidationError("--size needs --from and --to")
             }
         }
 
@@ -94,7 +94,6 @@ struct JobVerb: ParsableCommand {
         }
     }
 
-    /// Lists the jobs.
     struct ListJobs: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "list", abstract: "List the jobs.")
         @OptionGroup var page: PageOptions
@@ -104,12 +103,11 @@ struct JobVerb: ParsableCommand {
         func run() throws { try list(Call("GET", "/jobs"), as: .jobs, output, connection, page: page) }
     }
 
-    /// Shows a job.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show how far a job is, and what came of it.")
+            abstract: "Show a job's progress and result.")
         @Argument(help: "The job.") var job: String
-        @Option(help: ArgumentHelp("How long to wait until it is finished.", valueName: "time"))
+        @Option(help: ArgumentHelp("How long to wait for the job to finish.", valueName: "time"))
         var wait: TimeSpan?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -121,13 +119,12 @@ struct JobVerb: ParsableCommand {
         }
     }
 
-    /// Claims a part.
     struct Claim: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Claim a part.", discussion: "Exits with 3 if none is to be had.")
+            abstract: "Claim a part.", discussion: "Exits with 3 if no part is available.")
         @Argument(help: "The job.") var job: String
-        @Option(help: "Who asks. (default: host, process and chance)") var worker: String?
-        @Option(help: ArgumentHelp("How long to wait for one.", valueName: "time")) var wait: TimeSpan?
+        @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
+        @Option(help: ArgumentHelp("How long to wait for a part.", valueName: "time")) var wait: TimeSpan?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -136,12 +133,12 @@ struct JobVerb: ParsableCommand {
             let answer = try calling { () throws(ClientError) in
                 try client.succeed(Call("POST", Call.path("/jobs", job, "/parts/claim"), query: query))
             }
-            if answer.status == 204 { throw CommandFailure(.notFound, "no part of \(job) is to be had") }
+            if answer.status == 204 { throw CommandFailure(.notFound, "no part of \(job) is available") }
             printAnswer(answer.body)
         }
     }
 
-    /// Which part is meant, and what entitles to it.
+    /// The arguments that identify a claimed part.
     struct Held: ParsableArguments {
         @Argument(help: "The job.") var job: String
         @Argument(help: "The part's number.") var part: UInt32
@@ -156,9 +153,8 @@ struct JobVerb: ParsableCommand {
         }
     }
 
-    /// Gives a part's result.
     struct Done: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "A part is done: give its result.")
+        static let configuration = CommandConfiguration(abstract: "Complete a part with its result.")
         @OptionGroup var held: Held
         @Argument(help: "The result; - for standard input.") var result: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -171,13 +167,12 @@ struct JobVerb: ParsableCommand {
         }
     }
 
-    /// Says that a part could not be done.
     struct Fail: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "A part could not be done: it is tried again, but not for ever.")
+            abstract: "Report that a part failed; it is retried a limited number of times.")
         @OptionGroup var held: Held
         @Argument(help: "Why.") var reason = ""
-        @Flag(help: "Don't try again: the whole job fails.") var final = false
+        @Flag(help: "Fail the whole job instead of retrying.") var final = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -187,29 +182,27 @@ struct JobVerb: ParsableCommand {
         }
     }
 
-    /// Calls a job off.
     struct Cancel: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Call a job off.")
+        static let configuration = CommandConfiguration(abstract: "Cancel a job.")
         @Argument(help: "The job.") var job: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws { try show(Call("DELETE", Call.path("/jobs", job)), connection) }
     }
 
-    /// Works on a job.
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Claim parts and run a command for each, until the job is finished.",
             discussion: """
-                The command gets the part on standard input: a text as it is, anything else as JSON. What it \
-                prints is the result. If it exits with another code than 0 the part has failed. PARLEY_JOB, \
-                PARLEY_PART and PARLEY_FENCING_TOKEN tell it what it works on.
+                The command gets the part on standard input: a string as plain text, anything else as \
+                JSON. Its output is the result. A non-zero exit code fails the part. PARLEY_JOB, \
+                PARLEY_PART and PARLEY_FENCING_TOKEN identify the part.
 
-                Prints the job when that is finished, and exits with 1 unless it is completed.
+                Prints the job when it has finished, and exits with 1 unless it completed successfully.
                 """)
         @Argument(help: "The job.") var job: String
-        @Option(help: "Who works. (default: host, process and chance)") var worker: String?
-        @Argument(parsing: .postTerminator, help: "What to run, after --.") var command: [String] = []
+        @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
+        @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func validate() throws {

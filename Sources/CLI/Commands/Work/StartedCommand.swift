@@ -3,26 +3,25 @@ import Glibc
 import Platform
 import Primitives
 
-/// A command that runs for as long as something is held, and is stopped when that is lost: it gets SIGTERM,
-/// and SIGKILL when its grace is over.
+/// A command that runs while a lock or claim is held. If that is lost, the command gets SIGTERM, and SIGKILL
+/// after the grace period.
 ///
-/// When it was stopped, or killed, whatever it started ends with it; when it ended by itself, what it left in
-/// the background stays.
+/// If the command is stopped or killed, its descendants are terminated too. If it exits by itself, its
+/// background processes keep running.
 struct StartedCommand {
     private let guardian: Guardian
     private let number: Int32
     private var descendants: ProcessTree
     private let process: pid_t
-    /// Whom signals go to: its process group, if it has one of its own.
+    /// The target of signals: the command's process group if it has its own, otherwise its process.
     private let target: pid_t
-    /// When it is killed: to be looked at then.
+    /// When to send SIGKILL. The caller must poll the command at that time.
     private(set) var killAt = Instant.never
-    /// Whether it was told to stop.
+    /// Whether ``stop(after:)`` has been called.
     private(set) var isStopping = false
     private var wasAskedToEnd = false
 
-    /// Starts a command, which is looked up in `PATH`. Before it runs, `connect` is
-    /// done to its descriptors.
+    /// Starts a command, which is looked up in `PATH`. `connect` sets up its file descriptors.
     init(
         _ words: [String], environment: ChildEnvironment, hasOwnGroup: Bool,
         guardian: Guardian, connect: (inout posix_spawn_file_actions_t) -> Void = { _ in }
@@ -30,7 +29,7 @@ struct StartedCommand {
         self.guardian = guardian
         let mark: String
         (number, mark) = try guardian.expect()
-        // A command may itself run others in this way, and belongs to both.
+        // Commands can be nested, so append this marker to the inherited ones.
         var environment = environment
         environment.set(ProcessTree.variable, (Environment.process[ProcessTree.variable] ?? "") + mark)
         do throws(SystemError) {
@@ -46,9 +45,9 @@ struct StartedCommand {
         target = hasOwnGroup ? -process : process
     }
 
-    /// Passes a signal on, unless the command has heard it already.
+    /// Forwards a signal, unless the command has already received it.
     mutating func pass(_ number: Int32, wasHeard: Bool = false) {
-        // Many take SIGHUP for a wish to read their settings again.
+        // Many programs treat SIGHUP as a request to reload their configuration.
         if number != SIGHUP {
             wasAskedToEnd = true
             descendants.note()
@@ -56,14 +55,14 @@ struct StartedCommand {
         if !wasHeard { kill(target, number) }
     }
 
-    /// Asks it to end, and ends it if it has not done so after `grace`.
+    /// Sends SIGTERM, and schedules SIGKILL after `grace`.
     mutating func stop(after grace: Instant.Span) {
         isStopping = true
         killAt = Clock.now() + grace
         pass(SIGTERM)
     }
 
-    /// How it ended, told once; nil while it runs, unless this waits for its end.
+    /// Returns the termination status, once. Returns nil while the command runs, unless `waits` is set.
     mutating func look(waits: Bool = false) -> Ending? {
         if let ending = Ending.look(at: process, waits: waits) {
             var wasKilled = false
@@ -80,12 +79,12 @@ struct StartedCommand {
     }
 }
 
-/// See ``Guardian``.
+/// Starts the ``ProcessReaper``.
 func startGuardian() throws(CommandFailure) -> Guardian {
     try system("cannot start a process") { () throws(SystemError) in try Guardian() }
 }
 
 extension SystemError {
-    /// The exit code with which a shell says that it could not start a command.
+    /// The exit code that a shell uses when it can't start a command.
     var shellCode: Int32 { code == ENOENT ? 127 : 126 }
 }

@@ -5,11 +5,11 @@ import Platform
 import Primitives
 import Synchronization
 
-/// The last bytes of what was written to it.
+/// A buffer that keeps the last bytes appended to it.
 struct Tail {
     private let limit: Int
     private var bytes: [UInt8] = []
-    /// Whether there were more.
+    /// Whether earlier bytes were dropped.
     private(set) var isCut = false
 
     init(limit: Int) { self.limit = limit }
@@ -17,11 +17,11 @@ struct Tail {
     mutating func append(_ more: some Collection<UInt8>) {
         bytes.append(contentsOf: more)
         if bytes.count > limit { isCut = true }
-        // Not each time, so that a long output is copied a few times only.
+        // Trim only occasionally, to amortize the copying.
         if bytes.count > 2 * limit { bytes.removeFirst(bytes.count - limit) }
     }
 
-    /// Its end, of so many bytes at most: not from the middle of a character of UTF-8 on.
+    /// Returns the last bytes, up to the given count, starting at a UTF-8 character boundary.
     func end(_ most: Int = .max) -> [UInt8] {
         let end = bytes.suffix(min(limit, most))
         guard end.count < bytes.count || isCut else { return bytes }
@@ -30,20 +30,19 @@ struct Tail {
     }
 }
 
-/// A command that gets a task's payload on its standard input and whose output is kept.
+/// A command that gets a task's payload on standard input, and whose output is captured.
 struct TaskProcess: ~Copyable {
-    /// The process.
     var command: StartedCommand
-    /// What it writes to its standard output.
+    /// The end of the command's standard output.
     private(set) var output = Tail(limit: TaskReport.resultBytes)
-    /// What it writes to its standard error, which is passed on as well.
+    /// The end of the command's standard error, which is also forwarded.
     private(set) var errors = Tail(limit: TaskReport.reasonBytes)
     private var input: Descriptor?
     private var payload: ArraySlice<UInt8>
     private var outputEnd: Descriptor?
     private var errorEnd: Descriptor?
 
-    /// Held while pipes are made and a process is started: another thread's process would get the ends.
+    /// Held while creating pipes and spawning, so that another thread's child does not inherit the pipes.
     private static let starting = Mutex<Void>(())
 
     /// Starts a command in a process group of its own. Its pipes wake the poller.
@@ -94,7 +93,7 @@ struct TaskProcess: ~Copyable {
         }
     }
 
-    /// Moves what can be moved without waiting.
+    /// Writes pending input and reads available output, without blocking.
     mutating func move() {
         writePayload()
         var chunk = [UInt8](repeating: 0, count: 65_536)
@@ -111,7 +110,7 @@ struct TaskProcess: ~Copyable {
         }
     }
 
-    /// Closes the input at its end, and when the command does not want it.
+    /// Closes standard input after the payload, or when the command has closed its end.
     private mutating func writePayload() {
         guard let number = input?.number else { return }
         while !payload.isEmpty {
@@ -124,7 +123,7 @@ struct TaskProcess: ~Copyable {
         input = nil
     }
 
-    /// Hands out what there is, a few times as much as a pipe holds at most; false at the end.
+    /// Passes the available bytes to `body`, up to 32 reads. Returns false at the end of the stream.
     private static func read(
         _ number: Int32, _ chunk: inout [UInt8], _ body: (ArraySlice<UInt8>) -> Void
     ) -> Bool {

@@ -5,18 +5,17 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Tasks for workers.
 struct TaskVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "task",
-        abstract: "Add tasks for workers, and see what becomes of them.",
+        abstract: "Add tasks for workers and track their progress.",
         discussion: """
               parley task add thumb '{"f":"a.png"}' --max-attempts 5
               parley task wait t-7                             # prints its result
-              parley task batch - <tasks.json          # they may come after each other
+              parley task batch - <tasks.json          # they may depend on each other
               parley task list --state failed
 
-            A worker that is a command is run by parley worker. What follows is for those that are not:
+            To run a command for each task, use parley worker. To process tasks manually:
               parley task claim --worker w1 --kinds thumb --wait 1m
               parley task complete t-7 --token 9 done
             """,
@@ -25,17 +24,18 @@ struct TaskVerb: ParsableCommand {
             Complete.self, Fail.self, Release.self,
         ])
 
-    /// What a task is, beside its kind and payload.
+    /// A task's options other than its kind and payload.
     struct Terms: ParsableArguments {
-        @Option(help: ArgumentHelp("What a worker has to have.", valueName: "label,…")) var labels: String?
-        @Option(help: "0 to 255: greater ones first.") var priority: UInt8?
-        @Option(help: ArgumentHelp("After so many it is given up, 3 unless said.", valueName: "count"))
+        @Option(help: ArgumentHelp("The labels that a worker must have.", valueName: "label,…")) var labels:
+            String?
+        @Option(help: "0 to 255; higher values run first.") var priority: UInt8?
+        @Option(help: ArgumentHelp("The maximum number of attempts. (default: 3)", valueName: "count"))
         var maxAttempts: Int?
         @Option(
             help: ArgumentHelp(
-                "For how long a claim lasts without a sign of life, 30s unless said.", valueName: "time"))
+                "How long a claim lasts without a heartbeat. (default: 30s)", valueName: "time"))
         var claimTime: TimeSpan?
-        @Option(help: ArgumentHelp("Not before that.", valueName: "time")) var delay: TimeSpan?
+        @Option(help: ArgumentHelp("Delay the task by this time.", valueName: "time")) var delay: TimeSpan?
 
         func write(to json: inout JSONWriter) {
             if let labels { json.list("labels", labels) }
@@ -46,33 +46,34 @@ struct TaskVerb: ParsableCommand {
         }
     }
 
-    /// What is to be done.
+    /// A task's kind and payload.
     struct Work: ParsableArguments {
-        @Argument(help: "What kind of work it is.") var kind: String
-        @Argument(help: "What is to be done, as JSON; - for standard input.") var payload: String?
+        @Argument(help: "The task's kind.") var kind: String
+        @Argument(help: "The payload, as JSON; - for standard input.") var payload: String?
 
         func write(to json: inout JSONWriter) throws {
             json.field("kind", kind)
             guard let payload else { return }
             let bytes = try document(payload)
-            // It stands in the request as it is.
+            // The payload is embedded in the request unchanged.
             guard (try? JSONValue(parsing: bytes)) != nil else {
-                throw ValidationError("the payload is JSON: text stands in quotation marks, as in '\"text\"'")
+                throw ValidationError(
+                    "the payload must be JSON: put text in quotation marks, as in '\"text\"'")
             }
             json.name("payload")
             json.raw(bytes)
         }
     }
 
-    /// Adds a task.
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Add a task.")
         @OptionGroup var work: Work
         @OptionGroup var terms: Terms
-        @Option(help: ArgumentHelp("Not before these are completed.", valueName: "id,…")) var after: String?
-        @Option(help: ArgumentHelp("Not before this time, as in 2026-11-23T10:00:00Z.", valueName: "time"))
+        @Option(help: ArgumentHelp("The tasks that must complete first.", valueName: "id,…")) var after:
+            String?
+        @Option(help: ArgumentHelp("The earliest start, such as 2026-11-23T10:00:00Z.", valueName: "time"))
         var at: String?
-        @Option(help: ArgumentHelp("Added once for this id.", valueName: "id")) var dedupe: String?
+        @Option(help: ArgumentHelp("A deduplication id.", valueName: "id")) var dedupe: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -88,20 +89,18 @@ struct TaskVerb: ParsableCommand {
         }
     }
 
-    /// Adds many.
     struct Batch: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Add many tasks, all or none, which may come after each other by their names.")
+            abstract: "Add several tasks atomically; they may depend on each other by name.")
         @Argument(help: "The body of POST /tasks; - for standard input.") var tasks: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(.json("POST", "/tasks", try document(tasks)), connection) }
     }
 
-    /// Lists tasks.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List tasks, the oldest first.")
         @Option(help: "waiting, ready, claimed, completed, failed or cancelled.") var state: String?
-        @Option(help: "Only those of a kind.") var kind: String?
+        @Option(help: "Only tasks of this kind.") var kind: String?
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -111,21 +110,19 @@ struct TaskVerb: ParsableCommand {
         }
     }
 
-    /// Shows a task.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a task.")
-        @Argument(help: "Its id.") var id: String
+        @Argument(help: "The task's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("GET", Call.path("/tasks", id)), connection) }
     }
 
-    /// Waits for a task.
     struct Wait: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Wait until a task is finished, and print its result.",
-            discussion: "Exits with 1 if it failed or was cancelled, with 75 if it was not finished in time.")
-        @Argument(help: "Its id.") var id: String
-        @Option(help: ArgumentHelp("For how long. (default: until it is)", valueName: "time"))
+            discussion: "Exits with 1 if the task failed or was cancelled, and with 75 on a timeout.")
+        @Argument(help: "The task's id.") var id: String
+        @Option(help: ArgumentHelp("How long to wait. (default: until it finishes)", valueName: "time"))
         var wait: TimeSpan?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -148,30 +145,28 @@ struct TaskVerb: ParsableCommand {
                     let reason = json.bytes("reason").map { ": " + Terminal.printable($0) } ?? ""
                     throw CommandFailure(.failure, "\(id) is \(state)\(reason)")
                 default:
-                    if left <= 0 { throw CommandFailure(.notHad, "\(id) is \(state) still") }
+                    if left <= 0 { throw CommandFailure(.notHad, "\(id) is still \(state)") }
                 }
             }
         }
     }
 
-    /// Calls a task off.
     struct Cancel: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Call a task off, also one that a worker has.")
-        @Argument(help: "Its id.") var id: String
+            abstract: "Cancel a task, even if it is claimed.")
+        @Argument(help: "The task's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/tasks", id)), connection) }
     }
 
-    /// Claims tasks.
     struct Claim: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Claim a task, or several.", discussion: "Exits with 3 if there is none.")
-        @Option(help: "Who claims. (default: host, process and chance)") var worker: String?
+            abstract: "Claim one or more tasks.", discussion: "Exits with 3 if no task is available.")
+        @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
         @Option(help: ArgumentHelp("Tasks of these kinds. (default: all)", valueName: "kind,…"))
         var kinds: String?
-        @Option(help: ArgumentHelp("How many at most.", valueName: "count")) var max: Int?
-        @Option(help: ArgumentHelp("How long to wait for one.", valueName: "time")) var wait: TimeSpan?
+        @Option(help: ArgumentHelp("The maximum number of tasks.", valueName: "count")) var max: Int?
+        @Option(help: ArgumentHelp("How long to wait for a task.", valueName: "time")) var wait: TimeSpan?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -183,27 +178,26 @@ struct TaskVerb: ParsableCommand {
             var client = try connection.client(waiting: wait?.span ?? .zero)
             let call = Call("POST", "/tasks/claim", query: query)
             let answer = try calling { () throws(ClientError) in try client.succeed(call) }
-            if answer.status == 204 { throw CommandFailure(.notFound, "no task") }
+            if answer.status == 204 { throw CommandFailure(.notFound, "no task is available") }
             printAnswer(answer.body)
         }
     }
 
-    /// A task that is claimed.
+    /// The arguments that identify a claimed task.
     struct Claimed: ParsableArguments {
         @Argument(help: "The task's id.") var id: String
-        @Option(help: "The token that it was claimed with.") var token: UInt64
+        @Option(help: "The token that claim printed.") var token: UInt64
 
         func call(_ verb: String, _ query: [(name: String, value: String?)] = []) -> Call {
             Call("POST", Call.path("/tasks", id, verb), query: [("token", "\(token)")] + query)
         }
     }
 
-    /// Gives a sign of life.
     struct Heartbeat: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Begin the time of a claim anew, and say how far it has come.")
+            abstract: "Renew a claim, and optionally report progress.")
         @OptionGroup var task: Claimed
-        @Argument(help: "How far it has come.") var progress: String?
+        @Argument(help: "The task's progress.") var progress: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             var call = task.call(progress == nil ? "/heartbeat" : "/progress")
@@ -212,11 +206,10 @@ struct TaskVerb: ParsableCommand {
         }
     }
 
-    /// Completes a task.
     struct Complete: ParsableCommand, TakesBytes {
-        static let configuration = CommandConfiguration(abstract: "A task is done.")
+        static let configuration = CommandConfiguration(abstract: "Complete a task.")
         @OptionGroup var task: Claimed
-        @Argument(help: "Its result; - for standard input.") var result: String?
+        @Argument(help: "The result; - for standard input.") var result: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             var call = task.call("/complete")
@@ -225,13 +218,12 @@ struct TaskVerb: ParsableCommand {
         }
     }
 
-    /// Fails a task.
     struct Fail: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "A task could not be done: it is tried again later.")
+            abstract: "Report that a task failed; it is retried later.")
         @OptionGroup var task: Claimed
         @Argument(help: "The reason.") var reason: String?
-        @Flag(help: "Never try it again.") var final = false
+        @Flag(help: "Do not retry the task.") var final = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             var call = task.call("/fail", final ? [("final", nil)] : [])
@@ -240,21 +232,19 @@ struct TaskVerb: ParsableCommand {
         }
     }
 
-    /// Gives a task back.
     struct Release: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Give a task back: that does not count as an attempt.")
+            abstract: "Release a task without counting an attempt.")
         @OptionGroup var task: Claimed
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(task.call("/release"), connection) }
     }
 }
 
-/// Tasks that are added again and again.
 struct ScheduleVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "schedule",
-        abstract: "Add a task at certain times, again and again.",
+        abstract: "Add tasks on a cron schedule.",
         discussion: """
               parley schedule set nightly '30 4 * * *' backup '{"keep":7}' --skip-overlap
               parley schedule show nightly
@@ -264,15 +254,14 @@ struct ScheduleVerb: ParsableCommand {
             """,
         subcommands: [Configure.self, List.self, Show.self, Remove.self])
 
-    /// Makes or changes a schedule.
     struct Configure: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Make or change a schedule.")
+            commandName: "set", abstract: "Create or update a schedule.")
         @Argument(help: "The schedule.") var name: String
-        @Argument(help: "The times, as in '*/5 * * * *'.") var cron: String
+        @Argument(help: "The cron expression, such as '*/5 * * * *'.") var cron: String
         @OptionGroup var work: TaskVerb.Work
         @OptionGroup var terms: TaskVerb.Terms
-        @Flag(help: "Add no task while the last one is not finished.") var skipOverlap = false
+        @Flag(help: "Skip a run while the previous task is unfinished.") var skipOverlap = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -290,7 +279,6 @@ struct ScheduleVerb: ParsableCommand {
         }
     }
 
-    /// Lists schedules.
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List the schedules.")
         @OptionGroup var page: PageOptions
@@ -301,19 +289,17 @@ struct ScheduleVerb: ParsableCommand {
         }
     }
 
-    /// Shows a schedule.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show a schedule: when it is due next, and what it added last.")
+            abstract: "Show a schedule, its next run and its last task.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("GET", Call.path("/schedules", name)), connection) }
     }
 
-    /// Deletes a schedule.
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "delete", abstract: "Delete a schedule; the tasks that it added stay.")
+            commandName: "delete", abstract: "Delete a schedule, but keep the tasks that it added.")
         @Argument(help: "The schedule.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try show(Call("DELETE", Call.path("/schedules", name)), connection) }
@@ -321,7 +307,7 @@ struct ScheduleVerb: ParsableCommand {
 }
 
 extension JSONWriter {
-    /// What stands between commas, as an array.
+    /// Writes a comma-separated list as an array.
     fileprivate mutating func list(_ name: String, _ text: String) {
         self.name(name)
         beginArray()

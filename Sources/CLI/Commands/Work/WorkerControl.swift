@@ -4,67 +4,64 @@ import Platform
 import Primitives
 import Synchronization
 
-/// What a worker was told on the command line.
+/// A worker's command-line settings.
 struct WorkerSettings: Sendable {
-    /// What is run for each task.
+    /// The command to run for each task.
     var command: [String]
-    /// The worker's name.
     var name: String
-    /// The kinds of its tasks; none: all.
+    /// The task kinds to claim; empty for all.
     var kinds: [String]
-    /// What it can.
+    /// The worker's labels, which tasks may require.
     var labels: [String]
-    /// How many tasks it has at a time.
+    /// The number of concurrent tasks.
     var parallel: Int
-    /// For how long it is known after its last sign of life.
+    /// How long the registration lasts without renewal.
     var timeToLive: Instant.Span
-    /// From SIGTERM to SIGKILL.
+    /// The time between SIGTERM and SIGKILL.
     var grace: Instant.Span
-    /// After so many tasks it ends; nil: never.
+    /// The number of tasks after which the worker exits; nil for no limit.
     var most: Int?
-    /// Whether it ends as its only command does.
+    /// Whether the worker runs one task and exits with its command's exit code.
     var isOnce: Bool
-    /// It ends when there was no task for so long; nil: never.
+    /// The idle time after which the worker exits; nil for no limit.
     var idle: Instant.Span?
-    /// The nodes.
     var endpoints: [Endpoint]
 }
 
-/// What wakes a thread that waits.
+/// Wakes a waiting thread.
 final class WakeUp: Sendable {
     let bell: Bell
     init() throws(SystemError) { bell = try Bell() }
 }
 
-/// What the threads of a worker know of each other: one that hears signals, and one for each task that may
-/// run at a time.
+/// The state shared by a worker's threads: one handles signals, and one runs each concurrent task.
 final class WorkerControl: Sendable {
-    /// Why a worker can't go on, and with what exit code it ends.
+    /// A fatal error and its exit code.
     struct Failure {
         var message: String
         var code: Int32
     }
 
     private struct State {
-        /// How many tasks may still be claimed.
+        /// The number of tasks that may still be claimed.
         var left: Int
-        /// How many threads go on.
+        /// The number of running task threads.
         var threads: Int
-        /// How many have a task.
+        /// The number of threads that have a task.
         var busy = 0
         var isStopping = false
         var failure: Failure?
         var code: Int32?
-        /// Until when it is certain that the worker is known.
+        /// The time until which the worker is certain to be registered.
         var knownUntil = Instant.zero
     }
 
     let settings: WorkerSettings
-    /// Ends what was started here if this process is killed.
+    /// Terminates the worker's commands if this process is killed.
     let guardian: Guardian
-    /// For the thread that hears signals.
+    /// Wakes the signal-handling thread.
     let wakeUp: WakeUp
-    /// For the others, by their numbers.
+    /// Wake the task threads, by index.
     let wakeUps: [WakeUp]
     private let state: Mutex<State>
 
@@ -78,24 +75,24 @@ final class WorkerControl: Sendable {
         state = Mutex(State(left: settings.most ?? .max, threads: settings.parallel))
     }
 
-    /// Whether nothing more is to be begun.
+    /// Whether the worker has stopped starting tasks.
     var isStopping: Bool { state.withLock { $0.isStopping } }
-    /// Whether every task was seen to. There may still be threads that ask for one.
+    /// Whether all claimed tasks have been handled. Some threads may still be polling for a task.
     var isOver: Bool { state.withLock { $0.threads == 0 || $0.isStopping && $0.busy == 0 } }
-    /// Whether no thread goes on.
+    /// Whether all task threads have exited.
     var isQuiet: Bool { state.withLock { $0.threads == 0 } }
-    /// How the last command ended, as a shell tells it; nil if there was none.
+    /// The shell exit code of the last command; nil if none has run.
     var code: Int32? { state.withLock { $0.code } }
-    /// Why it can't go on.
+    /// The fatal error, if any.
     var failure: Failure? { state.withLock { $0.failure } }
 
-    /// Until when it is certain that the worker is known: without that its claims end.
+    /// The time until which the worker is certain to be registered. Its claims end with its registration.
     var knownUntil: Instant {
         get { state.withLock { $0.knownUntil } }
         set { state.withLock { $0.knownUntil = newValue } }
     }
 
-    /// Whether a thread may ask for one more task.
+    /// Reserves one task of the remaining count. Returns false if the thread must not claim another.
     func mayClaim() -> Bool {
         state.withLock { state in
             guard !state.isStopping, state.left > 0 else { return false }
@@ -104,10 +101,10 @@ final class WorkerControl: Sendable {
         }
     }
 
-    /// A thread has a task.
+    /// Records that a thread has claimed a task.
     func begin() { state.withLock { $0.busy += 1 } }
 
-    /// A thread has seen to its task.
+    /// Records that a thread has finished its task.
     func end(_ code: Int32?) {
         state.withLock { state in
             state.busy -= 1
@@ -116,13 +113,13 @@ final class WorkerControl: Sendable {
         wakeUp.bell.ring()
     }
 
-    /// A thread ends.
+    /// Records that a thread has exited.
     func leave() {
         state.withLock { $0.threads -= 1 }
         wakeUp.bell.ring()
     }
 
-    /// Nothing more is begun, and what runs is stopped.
+    /// Stops claiming tasks, and stops the running commands.
     func stop(_ failure: Failure? = nil) {
         state.withLock { state in
             state.isStopping = true
@@ -132,7 +129,7 @@ final class WorkerControl: Sendable {
         wakeAll()
     }
 
-    /// A command may have ended: all look whether it was theirs.
+    /// Wakes all task threads, so that each checks whether its command has exited.
     func wakeAll() {
         for wakeUp in wakeUps { wakeUp.bell.ring() }
     }

@@ -1,8 +1,8 @@
-// A command that runs for each task that the cluster hands out.
+// Runs a command for each task that the cluster assigns.
 //
-// The worker is known to the cluster for as long as it lives, so that its tasks go to others soon after it
-// died; each claim is prolonged while its command runs, by whichever node answers. What became of a task is
-// told until a node has heard it, under one idempotency key: so it counts once, whatever dies meanwhile.
+// The worker stays registered while it is alive, so its tasks are reassigned soon after it dies. Each claim
+// is renewed through any available node while its command runs. A task's outcome is retried under one
+// idempotency key until a node accepts it, so it is applied once despite failures.
 
 import CLISupport
 import Glibc
@@ -10,32 +10,34 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// The thread that hears signals and keeps the worker known.
+/// The worker's main thread, which handles signals and renews the registration.
 struct WorkerRun: ~Copyable {
     private let control: WorkerControl
     private let signals: SignalSource
     private var poller: Poller
     private var client: ClusterClient<CurlTransport>
     private var renewAt = Instant.zero
-    /// Whether it was said that the cluster does not answer.
+    /// Whether the current outage has been reported.
     private var isCutOff = false
     private var signal: Int32?
-    /// What the worker is known by: another one under its name has another.
+    /// The lease of this worker's registration. Another process with the same name has a different lease.
     private var lease = ""
     private var isReplaced = false
 
     private var settings: WorkerSettings { control.settings }
     private var interval: Instant.Span { .milliseconds(Int(settings.timeToLive.milliseconds / 3)) }
 
-    /// Works until a signal comes or there is nothing more to do; the exit code.
+    /// Works until a signal arrives or no work is left, and returns the exit code.
     static func run(
         _ settings: WorkerSettings, _ client: consuming ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> Int32 {
-        let signals = try system("cannot take signals") { () throws(SystemError) in
+        let signals = try system("cannot set up signal handling") { () throws(SystemError) in
             try SignalSource([.terminate, .interrupt, .hangUp, .childEnded])
         }
-        let poller = try system("cannot wait") { () throws(SystemError) in try Poller() }
-        let control = try system("cannot wait") { () throws(SystemError) in try WorkerControl(settings) }
+        let poller = try system("cannot create a poller") { () throws(SystemError) in try Poller() }
+        let control = try system("cannot start the worker") { () throws(SystemError) in
+            try WorkerControl(settings)
+        }
         try system("cannot wait for signals") { () throws(SystemError) in
             try poller.add(signals.descriptor, token: 0, for: .read)
             try poller.add(control.wakeUp.bell.descriptor, token: 1, for: .read)
@@ -56,7 +58,7 @@ struct WorkerRun: ~Copyable {
 
     private mutating func run() throws(CommandFailure) -> Int32 {
         guard try takeName() else { return 128 + (signal ?? SIGTERM) }
-        // Renewals must leave time for others to be tried before the worker's time is over.
+        // A renewal must time out early enough to try other nodes before the registration expires.
         client.timeout = min(interval, .seconds(2))
         for number in 0..<settings.parallel {
             try system("cannot start a thread") { () throws(SystemError) in
@@ -85,8 +87,8 @@ struct WorkerRun: ~Copyable {
         }
     }
 
-    /// Becomes known under the worker's name, after an earlier process under it has gone. Throws if that
-    /// lives; false if a signal came.
+    /// Registers the worker once an earlier registration of its name has expired. Throws if that process is
+    /// alive. Returns false if a signal arrived.
     private mutating func takeName() throws(CommandFailure) -> Bool {
         let name = settings.name
         while true {
@@ -105,7 +107,7 @@ struct WorkerRun: ~Copyable {
         }
     }
 
-    /// Whether it was not known before.
+    /// Registers or renews the worker. Returns whether the registration is new.
     @discardableResult
     private mutating func register(key: String? = nil) throws(ClientError) -> Bool {
         let asked = Clock.now()
@@ -122,7 +124,7 @@ struct WorkerRun: ~Copyable {
     private mutating func keep() {
         do throws(ClientError) {
             try register()
-            if isCutOff { Terminal.write("parley: the cluster answers again\n", to: STDERR_FILENO) }
+            if isCutOff { Terminal.write("parley: the cluster is reachable again\n", to: STDERR_FILENO) }
             isCutOff = false
             if isReplaced {
                 let message = "another process has the name \(settings.name)"
@@ -130,21 +132,22 @@ struct WorkerRun: ~Copyable {
             }
         } catch {
             if !isCutOff {
-                Terminal.write("parley: the cluster does not answer: \(error)\n", to: STDERR_FILENO)
+                Terminal.write("parley: the cluster is unreachable: \(error)\n", to: STDERR_FILENO)
             }
             isCutOff = true
             renewAt = Clock.now() + .milliseconds(500)
         }
     }
 
-    /// Whatever was claimed at the last moment goes back.
+    /// Removes the registration, which releases any task claimed at the last moment.
     private mutating func goodbye() {
         guard !isReplaced else { return }
         do throws(ClientError) {
             try client.remove(worker: settings.name)
         } catch {
             Terminal.write(
-                "parley: \(settings.name) ends when its time is over: \(error)\n", to: STDERR_FILENO)
+                "parley: \(settings.name) stays registered until its lease expires: \(error)\n",
+                to: STDERR_FILENO)
         }
     }
 
@@ -161,7 +164,8 @@ struct WorkerRun: ~Copyable {
         return code
     }
 
-    /// Threads that still ask for tasks must not see how the process is taken down around them.
+    /// Skips the exit handlers if threads are still polling for tasks, since those would tear down state that
+    /// the threads use.
     private func leave(with code: Int32) -> Int32 {
         if !control.isQuiet { _exit(code) }
         return code

@@ -4,20 +4,21 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// The thread of one task at a time: it claims, runs the command, tells what came of it, and claims again.
+/// A thread that runs one task at a time: it claims a task, runs the command, reports the outcome, and
+/// repeats.
 struct WorkerSlot: ~Copyable {
-    /// For how long a node is asked to wait for a task.
+    /// The duration of one long poll for a task.
     private static let wait = Instant.Span.seconds(10)
-    /// For how long what became of a task is told again when the worker is to end.
+    /// How long to keep retrying the report of an outcome once the worker is stopping.
     private static let patience = Instant.Span.seconds(5)
 
     private let control: WorkerControl
     private let wakeUp: WakeUp
     private var poller: Poller
-    /// Asks for tasks, one node at a time.
+    /// Claims tasks, from one node at a time.
     private var asker: ClusterClient<CurlTransport>
     private var place: Int
-    /// Says what becomes of them, to whichever node answers.
+    /// Sends heartbeats and outcomes through any available node.
     private var client: ClusterClient<CurlTransport>
 
     private var settings: WorkerSettings { control.settings }
@@ -31,7 +32,8 @@ struct WorkerSlot: ~Copyable {
                 var slot = WorkerSlot(number, control, poller)
                 slot.run()
             } catch {
-                control.stop(.init(message: "cannot wait: \(error)", code: ExitStatus.failure.rawValue))
+                control.stop(
+                    .init(message: "cannot create a poller: \(error)", code: ExitStatus.failure.rawValue))
             }
             control.leave()
         }
@@ -64,7 +66,7 @@ struct WorkerSlot: ~Copyable {
         wakeUp.bell.silence()
     }
 
-    /// What a request is recognised by if it comes again.
+    /// Returns a new idempotency key.
     private func newKey() -> String {
         "worker-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
     }
@@ -73,13 +75,14 @@ struct WorkerSlot: ~Copyable {
 
     // MARK: Claiming
 
-    /// The next task, and since when its claim may have lasted; nil if there is to be none.
+    /// Returns the next task and the earliest time at which its claim can have started; nil if the worker is
+    /// stopping or idle.
     private mutating func claim() throws(CommandFailure) -> (TaskHandout, since: Instant)? {
         let end = settings.idle.map { Clock.now() + $0 } ?? .never
         while !control.isStopping {
             let (asked, key) = (Clock.now(), newKey())
             let wait = end == .never ? Self.wait : min(Self.wait, max(.zero, end - asked))
-            // Under one key until somebody answers: the task may be claimed already.
+            // Keep the same key until a node responds, because a task may already have been claimed.
             while true {
                 switch try ask(wait, key) {
                 case .task(let task): return (task, asked)
@@ -107,12 +110,12 @@ struct WorkerSlot: ~Copyable {
 
     // MARK: Working
 
-    /// Runs the command and tells what came of it; how it ended, as a shell tells it, or nil if it was not
-    /// run to its end.
+    /// Runs the command and reports the outcome. Returns its shell exit code, or nil if it did not run to
+    /// completion.
     private mutating func work(on task: TaskHandout, since asked: Instant) -> Int32? {
         var hold = Hold(task, since: asked)
         client.timeout = min(max(hold.interval, .milliseconds(200)), .seconds(5))
-        // An answer that was long under way may tell of a claim that has ended.
+        // If the response was delayed, the claim may already have expired.
         if let reason = keep(&hold) {
             tell("\(task.id) was lost: \(reason)")
             return ExitStatus.lost.rawValue
@@ -128,7 +131,7 @@ struct WorkerSlot: ~Copyable {
                 payload: task.payload, guardian: control.guardian, waking: poller)
             return follow(&process, &hold)
         } catch {
-            // No other task would fare better.
+            // The command would fail to start for every other task too.
             _ = report(.release, of: task)
             control.stop(.init(message: "\(settings.command[0]): \(error)", code: error.shellCode))
             return nil
@@ -141,7 +144,7 @@ struct WorkerSlot: ~Copyable {
         var ending = process.command.look()
         while ending == nil {
             let next = process.command.isStopping ? process.command.killAt : hold.renewAt
-            // Whoever tells of its end may be waiting for a node.
+            // Poll at least once a second: the thread that handles SIGCHLD may be blocked in a request.
             pause(until: min(next, Clock.now() + .seconds(1)))
             process.move()
             ending = process.command.look()
@@ -172,14 +175,14 @@ struct WorkerSlot: ~Copyable {
         return report(.fail(reason), of: task) ? ending.shellCode : ExitStatus.lost.rawValue
     }
 
-    // MARK: Telling
+    // MARK: Reporting
 
-    /// The claim of a task, as far as it is known here.
+    /// The local view of a task's claim.
     private struct Hold {
         let task: TaskHandout
-        /// The next sign of life.
+        /// The time of the next heartbeat.
         var renewAt: Instant
-        /// Until when it is certain that the claim has not ended by itself.
+        /// The time until which the claim is certain not to have expired.
         var safeUntil: Instant
         var interval: Instant.Span { min(.milliseconds(Int(task.timeout.milliseconds / 3)), .seconds(10)) }
 
@@ -190,11 +193,11 @@ struct WorkerSlot: ~Copyable {
         }
     }
 
-    /// Gives a sign of life if it is time for one. Says why if the claim was lost, or may be.
+    /// Sends a heartbeat if one is due. Returns the reason if the claim is lost or may be lost.
     private mutating func keep(_ hold: inout Hold) -> String? {
         let asked = Clock.now()
-        var reason = "no node heard of it in time"
-        // Whoever stood still for so long, as a suspended machine does, stops before it asks.
+        var reason = "no heartbeat reached a node in time"
+        // After a long pause, such as a suspended machine, stop without contacting the cluster first.
         if asked >= hold.safeUntil { return reason }
         if asked >= hold.renewAt {
             do throws(ClientError) {
@@ -210,7 +213,8 @@ struct WorkerSlot: ~Copyable {
         return Clock.now() < min(hold.safeUntil, control.knownUntil) ? nil : reason
     }
 
-    /// Tells what became of a task until some node has heard it; false if that does not count any more.
+    /// Reports a task's outcome, retrying until a node accepts it. Returns false if it is rejected or the
+    /// retries time out.
     private mutating func report(_ report: TaskReport, of task: TaskHandout) -> Bool {
         let key = newKey()
         var end = Instant.never
@@ -220,12 +224,12 @@ struct WorkerSlot: ~Copyable {
                 return true
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 {
-                    tell("\(task.id): what became of it does not count: \(problem)")
+                    tell("\(task.id): the outcome was rejected: \(problem)")
                     return false
                 }
                 if control.isStopping, end == .never { end = Clock.now() + Self.patience }
                 guard Clock.now() < end else {
-                    tell("\(task.id) is ready again when its time is over: \(error)")
+                    tell("\(task.id) becomes ready again when its claim expires: \(error)")
                     return false
                 }
                 pause(until: Clock.now() + .milliseconds(200))

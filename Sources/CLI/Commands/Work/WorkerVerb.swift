@@ -3,74 +3,73 @@ import CLISupport
 import ParleyClient
 import Primitives
 
-/// A worker that is a command, and the workers that are known.
+/// Runs a command as a worker, or lists the registered workers.
 struct WorkerVerb: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "worker",
-        abstract: "Run a command for each task; list the workers.",
+        abstract: "Run a command for each task, or list the workers.",
         discussion: """
               parley worker --kinds thumb -- ./make-thumb    # the payload is its input
               parley worker --kinds mail --parallel 8 -- sh -c './send "$PARLEY_TASK_ID"'
-              parley worker --idle 0 -- ./job               # all that there is, and no more
+              parley worker --idle 0 -- ./job                # exit when no task is ready
               parley worker list
             """,
         subcommands: [Run.self, Show.self], defaultSubcommand: Run.self)
 
-    /// Runs a command for each task.
     struct Run: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Run a command for each task (also without the word run).",
+            abstract: "Run a command for each task (the default subcommand).",
             discussion: """
-                The command gets the task's payload, which is JSON, on its standard input, and \
-                PARLEY_TASK_ID, _KIND, _ATTEMPT, _MAX_ATTEMPTS and _TOKEN in its environment. If it exits \
-                with 0 the task is completed with its output, of which the last 128 KiB are kept; else it \
-                failed, for the reason that stands at the end of the error output, and is tried again \
-                later.
+                The command gets the task's JSON payload on standard input, and PARLEY_TASK_ID, _KIND, \
+                _ATTEMPT, _MAX_ATTEMPTS and _TOKEN in its environment. If it exits with 0, the task is \
+                completed with the last 128 KiB of its output. Otherwise the task fails, with the end of \
+                standard error as the reason, and is retried later.
 
-                The claim is prolonged while the command runs, at any node that answers: the death of a \
-                node, also of the leader, does not disturb it. When the claim is lost, since no node heard \
-                of it in time or the task was cancelled, the command gets SIGTERM, after --grace SIGKILL. \
-                On SIGTERM or SIGINT commands are stopped in the same way and their tasks given back: that \
-                does not count as an attempt. When this program is killed its commands end with it, and its \
-                tasks go to others after --ttl.
+                While the command runs, the claim is renewed through any available node, so it survives \
+                the failure of a node, including the leader. If the claim is lost, because no heartbeat \
+                succeeded in time or the task was cancelled, the command gets SIGTERM, then SIGKILL after \
+                --grace. On SIGTERM or SIGINT, commands are stopped in the same way and their tasks are \
+                released without counting an attempt. If this program is killed, its commands are \
+                terminated too, and its tasks are reassigned after --ttl.
 
-                A second worker under a name that is taken exits with 75. After a crash it waits until the \
-                time of the earlier one is over.
+                A second worker with a name that is in use exits with 75. After a crash, it waits until \
+                the earlier registration has expired.
 
-                Exits with 126 or 127 if the command can't be run; with --once as the command does, with \
-                76 if the task was lost, with 3 if there was none.
+                Exits with 126 or 127 if the command can't be run. With --once, exits with the command's \
+                exit code, with 76 if the task was lost, or with 3 if there was no task.
                 """)
         @Option(help: ArgumentHelp("Tasks of these kinds. (default: all)", valueName: "kind,…"))
         var kinds: String?
         @Option(
             help: ArgumentHelp(
-                "The worker's name, of which there is one at a time. (default: host, process and chance)",
+                "The worker's name, which must be unique. (default: host:pid:random)",
                 valueName: "text"))
         var name: String?
-        @Option(help: ArgumentHelp("What it can: tasks may ask for that.", valueName: "label,…"))
+        @Option(help: ArgumentHelp("The worker's labels, which tasks may require.", valueName: "label,…"))
         var labels: String?
-        @Option(help: ArgumentHelp("How many tasks it has at a time.", valueName: "count")) var parallel = 1
-        @Flag(help: "End after one task.") var once = false
-        @Option(help: ArgumentHelp("End after so many tasks.", valueName: "count")) var max: Int?
-        @Option(help: ArgumentHelp("End when there was no task for so long.", valueName: "time"))
+        @Option(help: ArgumentHelp("The number of concurrent tasks.", valueName: "count")) var parallel = 1
+        @Flag(help: "Exit after one task.") var once = false
+        @Option(help: ArgumentHelp("Exit after this many tasks.", valueName: "count")) var max: Int?
+        @Option(help: ArgumentHelp("Exit after this long without a task.", valueName: "time"))
         var idle: TimeSpan?
-        @Option(help: ArgumentHelp("When its tasks go to others after it was killed.", valueName: "time"))
+        @Option(
+            help: ArgumentHelp("The time until a killed worker's tasks are reassigned.", valueName: "time"))
         var ttl = TimeSpan(.seconds(15))
-        @Option(help: ArgumentHelp("From SIGTERM to SIGKILL.", valueName: "time"))
+        @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL.", valueName: "time"))
         var grace = TimeSpan(.seconds(5))
-        @Argument(parsing: .postTerminator, help: "What to run, after --.") var command: [String] = []
+        @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func validate() throws {
             guard !command.isEmpty else { throw ValidationError("there is no command after --") }
-            guard 1...256 ~= parallel else { throw ValidationError("--parallel is 1 to 256") }
-            guard max ?? 1 > 0 else { throw ValidationError("--max is at least 1") }
+            guard 1...256 ~= parallel else { throw ValidationError("--parallel must be from 1 to 256") }
+            guard max ?? 1 > 0 else { throw ValidationError("--max must be at least 1") }
             guard !once || max == nil else { throw ValidationError("--once and --max exclude each other") }
             guard ttl.span >= .seconds(1), ttl.span <= .seconds(86_400) else {
-                throw ValidationError("--ttl is 1s to 24h")
+                throw ValidationError("--ttl must be from 1s to 24h")
             }
-            guard grace.span <= .seconds(3_600) else { throw ValidationError("--grace is up to 1h") }
-            if let idle, idle.span > .seconds(86_400) { throw ValidationError("--idle is up to 24h") }
+            guard grace.span <= .seconds(3_600) else { throw ValidationError("--grace must be at most 1h") }
+            if let idle, idle.span > .seconds(86_400) { throw ValidationError("--idle must be at most 24h") }
         }
 
         func run() throws {
@@ -88,10 +87,9 @@ struct WorkerVerb: ParsableCommand {
         }
     }
 
-    /// Lists workers.
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the workers that are known, and how many tasks they have.")
+            commandName: "list", abstract: "List the registered workers and their task counts.")
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -3,47 +3,46 @@ import CLISupport
 import Logging
 import Platform
 
-/// Runs a whole cluster on this machine.
 struct Dev: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Run a cluster on this machine, and show what happens in it.",
+        abstract: "Run a local development cluster and show its events.",
         discussion: """
-            Starts the nodes n1, n2, … as processes of their own on the loopback interface, \
-            waits until they have elected a leader, prints requests to try, and then shows \
-            elections and failures as they happen. Kill a node to see one: its process id is \
-            printed beside it.
+            Starts the nodes n1, n2, … as separate processes on the loopback interface, waits until they \
+            have elected a leader, prints example requests, and then shows elections and failures as they \
+            happen. To see a failover, kill a node; its process id is printed next to it.
 
-            Ctrl-C stops all nodes; their data stay in the folder and are there again at the \
-            next start.
+            Ctrl-C stops all nodes. Their data stays in the data directory and is reused at the next \
+            start.
             """)
 
-    @Option(help: ArgumentHelp("How many nodes, from 1 to 9.", valueName: "number"))
+    @Option(help: ArgumentHelp("The number of nodes, from 1 to 9.", valueName: "number"))
     var nodes = 3
 
-    @Option(help: ArgumentHelp("The first node's port; the others follow.", valueName: "port"))
+    @Option(help: ArgumentHelp("The first node's port; the others use the next ports.", valueName: "port"))
     var port = 7071
 
-    @Option(help: ArgumentHelp("The folder for the nodes' data and logs.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "folder"))
     var dataDir = ".parley-dev"
 
-    @Flag(help: "Start a node again, after a second, when it has died.")
+    @Flag(help: "Restart a node one second after it dies.")
     var restart = false
 
     @Option(
         help: ArgumentHelp(
-            "How long followers wait for a leader before they elect one. (default: 500ms)", valueName: "time")
+            "How long followers wait for a leader before they start an election. (default: 500ms)",
+            valueName: "time")
     )
     var electionTimeout: TimeSpan?
 
     @Option(
-        help: ArgumentHelp("How often a leader shows that it lives. (default: 100ms)", valueName: "time"))
+        help: ArgumentHelp("How often the leader sends heartbeats. (default: 100ms)", valueName: "time"))
     var heartbeatInterval: TimeSpan?
 
-    @Flag(help: "Let faults be set on links, and nodes be paused: see parley fault.")
+    @Flag(help: "Enable fault injection: see parley fault.")
     var enableFaults = false
 
     @Option(
-        help: ArgumentHelp("The least level of lines in the nodes' logs. (default: info)", valueName: "level")
+        help: ArgumentHelp("The minimum level of the nodes' logs. (default: info)", valueName: "level")
     )
     var logLevel: Logger.Level?
 
@@ -57,10 +56,10 @@ struct Dev: ParsableCommand {
         let poller = try system("cannot wait for nodes") { () throws(SystemError) in try Poller(batch: 16) }
         var run = DevRun(plan: plan, restarts: restart, signals: signals, poller: poller)
         try run.run()
-        _ = lock.number  // The folder is ours until here.
+        _ = lock.number  // Keeps the directory locked until here.
     }
 
-    /// What the options ask for.
+    /// Returns the cluster that the options describe.
     func plan() throws(CommandFailure) -> DevPlan {
         var extra: [String] = []
         if let electionTimeout { extra += ["--election-timeout", electionTimeout.defaultValueDescription] }

@@ -3,13 +3,13 @@ import Glibc
 import Platform
 import Primitives
 
-/// One node of `parley dev`: its process while it lives, and its log.
+/// One node of `parley dev`: its process, if running, and its log.
 struct DevNode {
     let plan: DevPlan.Member
     private(set) var child: ChildProcess?
-    /// When to start it again; nil if not.
+    /// When to restart the node; nil if no restart is scheduled.
     var restartAt: Instant?
-    /// The last line that was no log line: why it could not start, usually.
+    /// The last output line that was not a log record; usually the reason why the node could not start.
     private(set) var lastWords: String?
 
     private let log: LogFile
@@ -21,10 +21,10 @@ struct DevNode {
         log = try LogFile(path)
     }
 
-    /// Its process runs, or has ended without having been buried.
+    /// Whether the process is running, or has exited and is not yet reaped.
     var isAlive: Bool { child != nil }
 
-    /// Its output has ended, so its process will too.
+    /// Whether the process has closed its output, and so is about to exit.
     var isDying: Bool { child != nil && outputEnded }
 
     mutating func started(_ child: ChildProcess) {
@@ -35,7 +35,8 @@ struct DevNode {
 
     mutating func ended() { child = nil }
 
-    /// What it wrote since the last time, also kept in its log file, and whether that was all.
+    /// Returns the new output lines and whether the output has ended. The lines are also written to the log
+    /// file.
     mutating func readLines() -> (lines: [LogLine], ended: Bool) {
         guard let child, !outputEnded else { return ([], outputEnded) }
         var chunk = [UInt8](repeating: 0, count: 16384)
@@ -59,7 +60,7 @@ struct DevNode {
     }
 }
 
-/// A file that lines are added to. It is begun anew at the start if it has grown beyond 16 MiB.
+/// An append-only log file. It is truncated when opened if it exceeds 16 MiB.
 private final class LogFile {
     private static let limit: Int64 = 16 << 20
     private let file: Descriptor
@@ -74,7 +75,7 @@ private final class LogFile {
         }
     }
 
-    /// Adds bytes. A full disk loses them here; the nodes will say so themselves.
+    /// Appends bytes, ignoring errors: the nodes report a full disk themselves.
     func append(_ bytes: ArraySlice<UInt8>) {
         guard (try? file.write(Array(bytes), at: end)) != nil else { return }
         end += Int64(bytes.count)

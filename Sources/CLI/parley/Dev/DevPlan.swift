@@ -1,12 +1,11 @@
-// What `parley dev` is going to run, decided before anything is started.
+// The configuration of `parley dev`, determined before any node starts.
 
 import CLISupport
 import Glibc
 import Platform
 
-/// The nodes of a cluster on this machine, and the folder that keeps their data.
+/// The nodes of a local cluster and their data directory.
 struct DevPlan {
-    /// One node.
     struct Member {
         var name: String
         var port: UInt16
@@ -16,7 +15,7 @@ struct DevPlan {
 
     var folder: String
     var nodes: [Member]
-    /// Passed on to every node.
+    /// Additional arguments for every node.
     var extra: [String]
 
     init(nodes count: Int, port: Int, folder: String, extra: [String]) throws(CommandFailure) {
@@ -31,7 +30,7 @@ struct DevPlan {
         }
     }
 
-    /// The members as `--cluster` wants them.
+    /// The value of `--cluster`.
     var cluster: String { nodes.map { "\($0.name)=\($0.url)" }.joined(separator: ",") }
 
     /// The command line of one node.
@@ -42,8 +41,8 @@ struct DevPlan {
         ] + extra
     }
 
-    /// Makes the folder, checks that what it holds is this cluster's, and takes its lock, which lasts as long
-    /// as the descriptor.
+    /// Creates and locks the directory, and checks that it belongs to this cluster. The lock is held until
+    /// the descriptor is closed.
     func claimFolder() throws(CommandFailure) -> Descriptor {
         let purpose = "cannot use \(folder)"
         let lock = try system(purpose) { () throws(SystemError) in
@@ -57,14 +56,14 @@ struct DevPlan {
         guard known == cluster else {
             throw CommandFailure(
                 .failure,
-                "\(folder) holds another cluster (\(known)); give its --nodes and --port, or "
-                    + "another --data-dir"
+                "\(folder) holds another cluster (\(known)); use its --nodes and --port, or another "
+                    + "--data-dir"
             )
         }
         return lock
     }
 
-    /// What the folder says it holds; it is told this cluster if it holds nothing yet.
+    /// Returns the cluster recorded in the directory, after recording this one if there is none.
     private func noteCluster() throws(SystemError) -> String {
         let note = try Files.open(folder + "/cluster", .createOrUpdate)
         let known = String(decoding: try note.read(at: 0, count: Int(try note.size())), as: UTF8.self)
@@ -73,7 +72,7 @@ struct DevPlan {
         return cluster
     }
 
-    /// Says so if a port that is needed is taken.
+    /// Throws if a node's port is in use.
     func checkPorts() throws(CommandFailure) {
         for node in nodes {
             do throws(ListenError) {

@@ -1,5 +1,4 @@
-// The loop of `parley dev`: it waits for signals, for what nodes write and for its own deadlines, and shows
-// what is worth seeing.
+// The event loop of `parley dev`: waits for signals, node output and timers, and prints notable events.
 
 import CLISupport
 import Glibc
@@ -7,18 +6,18 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// A cluster on this machine while it runs.
+/// A running local cluster.
 struct DevRun: ~Copyable {
     private enum Phase: Equatable {
-        /// Until somebody leads.
+        /// Waiting for a leader.
         case starting
         case running
-        /// Until all nodes have ended.
+        /// Waiting for all nodes to exit.
         case stopping
     }
 
     private static let signalToken: UInt64 = 0
-    /// How long nodes may take to stop before they are ended the hard way.
+    /// How long nodes may take to stop before they are killed.
     private static let patience = Instant.Span.seconds(15)
 
     private let plan: DevPlan
@@ -28,13 +27,13 @@ struct DevRun: ~Copyable {
     private var nodes: [DevNode] = []
     private var client: ClusterClient<CurlTransport>
     private var phase = Phase.starting
-    /// When the present phase has lasted too long.
+    /// The deadline of the current phase.
     private var limit: Instant
     private var nextLook = Instant.zero
     private var shownLeader = ""
     private var failure: CommandFailure?
 
-    /// Starts nothing yet. The signals are those that stop the cluster.
+    /// Does not start any node. `signals` are those that stop the cluster.
     init(plan: DevPlan, restarts: Bool, signals: consuming SignalSource, poller: consuming Poller) {
         self.plan = plan
         self.restarts = restarts
@@ -46,20 +45,19 @@ struct DevRun: ~Copyable {
             carrier: CurlTransport())
     }
 
-    /// Starts all nodes.
     private mutating func startAll() throws(SystemError) {
         try poller.add(signals.descriptor, token: DevRun.signalToken, for: .read)
         for node in plan.nodes { nodes.append(try DevNode(node, logTo: "\(plan.folder)/\(node.name).log")) }
         for place in nodes.indices { try start(place) }
     }
 
-    /// Starts all nodes and runs until it was told to stop or the cluster can not go on.
+    /// Starts all nodes and runs until a signal arrives or the cluster fails.
     mutating func run() throws(CommandFailure) {
         Terminal.tell("starting \(plan.nodes.count) nodes, data in \(plan.folder)")
         do throws(SystemError) {
             try startAll()
         } catch {
-            // The nodes that did start learn of it when this process ends.
+            // Nodes that did start stop when this process exits.
             throw CommandFailure(.failure, "cannot start the nodes: \(error)")
         }
         var ready: [Poller.Ready] = []
@@ -75,7 +73,7 @@ struct DevRun: ~Copyable {
             if phase == .stopping && now >= limit { for node in nodes { node.child?.signal(SIGKILL) } }
         }
         if let failure { throw failure }
-        Terminal.tell("stopped; the data stay in \(plan.folder)")
+        Terminal.tell("stopped; the data is kept in \(plan.folder)")
     }
 
     private var deadline: Instant {
@@ -125,7 +123,7 @@ struct DevRun: ~Copyable {
             } else {
                 stop(
                     because: CommandFailure(
-                        .failure, "all nodes are gone; their logs are \(plan.folder)/n*.log"))
+                        .failure, "all nodes have exited; their logs are \(plan.folder)/n*.log"))
             }
         }
     }
@@ -136,9 +134,9 @@ struct DevRun: ~Copyable {
             nodes[place].restartAt = nil
             do throws(SystemError) {
                 try start(place)
-                say("\(nodes[place].plan.name) was started again (process \(nodes[place].child?.pid ?? 0))")
+                say("\(nodes[place].plan.name) was restarted (process \(nodes[place].child?.pid ?? 0))")
             } catch {
-                say("\(nodes[place].plan.name) can not be started again: \(error)")
+                say("cannot restart \(nodes[place].plan.name): \(error)")
             }
         }
     }
@@ -150,7 +148,7 @@ struct DevRun: ~Copyable {
             if phase == .stopping {
                 for node in nodes { node.child?.signal(SIGKILL) }
             } else {
-                Terminal.tell("stopping; once more ends the nodes the hard way")
+                Terminal.tell("stopping; press Ctrl-C again to kill the nodes")
                 stop(because: nil)
             }
         }
@@ -163,9 +161,9 @@ struct DevRun: ~Copyable {
         for node in nodes { node.child?.signal(SIGTERM) }
     }
 
-    // MARK: Showing
+    // MARK: Output
 
-    /// Looks whether the cluster has a leader yet.
+    /// Checks whether the cluster has elected a leader yet.
     private mutating func look(at now: Instant) {
         guard now >= nextLook else { return }
         nextLook = now + .milliseconds(100)
@@ -183,7 +181,7 @@ struct DevRun: ~Copyable {
         guard phase != .starting || line.isTrouble && line.level != nil else { return }
         switch line.event {
         case "leader":
-            // That a node knows no leader is told by its transitions already, with the reason.
+            // The node's transition log already reports a lost leader, with the reason.
             guard let winner = line.leader else { return }
             let leader = "\(winner) \(line.term ?? 0)"
             guard leader != shownLeader else { return }
@@ -196,7 +194,7 @@ struct DevRun: ~Copyable {
         }
     }
 
-    /// A line of our own among those of the nodes.
+    /// Prints a timestamped line of this program between those of the nodes.
     private func say(_ text: String) {
         let time = Clock.wallTime().rfc3339.dropFirst(11).dropLast(1)
         Terminal.tell("\(time)  \(text)")

@@ -1,6 +1,6 @@
 import CLISupport
 
-/// What `parley dev` says once its cluster works.
+/// The text that `parley dev` prints once the cluster is ready.
 enum DevText {
     static func welcome(_ plan: DevPlan, leader: String, pids: [Int32]) -> String {
         var rows: [[String]] = []

@@ -2,12 +2,12 @@ import CLISupport
 import JSON
 import ParleyClient
 
-/// A line that a node wrote: one of its log's, or anything else, such as why it could not start.
+/// A line of a node's output: a log record, or plain text such as a startup error.
 struct LogLine {
     var time: String?
     var level: String?
     var message: String
-    /// What kind of event it tells, as `parley serve` marks them.
+    /// The event type that `parley serve` puts in the record's metadata.
     var event: String?
     var leader: String?
     var term: UInt64?
@@ -25,7 +25,7 @@ struct LogLine {
         term = json.text("term").flatMap { UInt64($0) }
     }
 
-    /// Whether it is worth a look although it is no event.
+    /// Whether the line is a warning, an error or plain text.
     var isTrouble: Bool {
         guard let level else { return true }
         return ["warning", "error", "critical"].contains(level)

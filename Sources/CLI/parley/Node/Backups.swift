@@ -6,25 +6,23 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Backups: taken from a cluster, and looked at without one.
 struct Backup: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Save everything in one file, or look at such a file.",
+        abstract: "Save a backup to a file, or verify one.",
         discussion: """
               parley backup cluster.parley
               parley backup verify cluster.parley
               parley restore cluster.parley --name n1 --data-dir ./n1
               parley backup - | gzip >cluster.parley.gz
 
-            A backup holds keys with their history, leases, locks, queues, tasks and all else that is agreed \
-            upon, as it was at one revision. Any node gives it; without a quorum, with --stale.
+            A backup contains all replicated state at one revision: keys with their history, leases, \
+            locks, queues, tasks and so on. Any node can provide it; without a quorum, use --stale.
             """,
         subcommands: [TakeBackup.self, Verify.self], defaultSubcommand: TakeBackup.self)
 
-    /// Reads a backup through.
     struct Verify: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Read a backup through, and tell what it holds. Needs no cluster.")
+            abstract: "Verify a backup file and summarize its contents. Needs no cluster.")
         @Argument(help: "The file; - for standard input.") var file: String
 
         func run() throws {
@@ -40,35 +38,39 @@ struct Backup: ParsableCommand {
     }
 }
 
-/// Begins a new cluster with what a backup holds.
+/// Creates a new cluster's data directory from a backup.
 struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Make a data folder from a backup: a new cluster begins with it.",
+        abstract: "Create the data directory of a new cluster from a backup.",
         discussion: """
-            Alone:
+            A single node:
               parley restore cluster.parley --name n1 --data-dir ./n1
               parley serve --name n1 --data-dir ./n1
 
-            As one of several, on each machine with the same file and the same --cluster:
+            Several nodes, each with the same file and the same --cluster:
               parley restore cluster.parley --name n1 --data-dir /data \\
                 --cluster-name second \\
                 --cluster n1=http://10.0.0.1:7071,n2=http://10.0.0.2:7071
               parley serve with the same options
 
-            The new cluster has revisions of its own: watches and other clients that go on from one of \
-            the old cluster are told at once that it was compacted, and begin anew. Leases get all of \
-            their time again.
+            The new cluster uses new revisions. A watch or other client that resumes from a revision of \
+            the old cluster immediately gets a compaction error and must start over. Leases restart with \
+            their full TTL.
             """)
 
-    @Argument(help: "The file that parley backup made; - for standard input.") var file: String
+    @Argument(help: "The backup file; - for standard input.") var file: String
     @Option(
         help: ArgumentHelp(
-            "Take the keys as they were then, such as 2026-11-22T10:00:00Z. All else is as in the backup.",
+            """
+            Restore the keys as of this time, such as 2026-11-22T10:00:00Z. All other state comes from the \
+            backup.
+            """,
             valueName: "time"))
     var at: String?
     @Option(
         help: ArgumentHelp(
-            "Where the incremental files for --at are. (default: beside the backup)", valueName: "directory"))
+            "The directory of the incremental files for --at. (default: the backup's)", valueName: "directory"
+        ))
     var changes: String?
     @OptionGroup(title: "Identity") var identity: Serve.Identity
 
@@ -88,7 +90,7 @@ struct Restore: ParsableCommand {
     }
 }
 
-/// Turns what goes wrong with a node's files into the program's failure.
+/// Runs `body` and converts its `StartError` to a `CommandFailure`.
 func working<Result>(_ body: () throws(StartError) -> Result) throws(CommandFailure) -> Result {
     do throws(StartError) {
         return try body()

@@ -5,16 +5,15 @@ import Platform
 import Primitives
 import TLS
 
-/// Makes certificates for nodes and clients.
 struct Certs: ParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Make certificates, for an encrypted cluster.",
+        abstract: "Create TLS certificates for nodes and clients.",
         discussion: """
-            The folder gets an authority of its own (ca.crt, ca.key), if it has none yet, and a certificate \
-            with its key for each --node and --client. Whoever has ca.key can make more of them: keep it \
-            where no node runs.
+            Creates a certificate authority (ca.crt, ca.key) in the directory if there is none, and a \
+            certificate and key for each --node and --client. Anyone with ca.key can issue certificates, \
+            so do not keep it on a node.
 
-            Three nodes and somebody who uses them:
+            Three nodes and one client:
               parley certs ./certs --node n1=10.0.0.1,n1.example --node n2=10.0.0.2 \\
                 --node n3=10.0.0.3 --client alice
 
@@ -22,30 +21,30 @@ struct Certs: ParsableCommand {
               parley serve --name n1 --tls-cert n1.crt --tls-key n1.key \\
                 --tls-client-ca ca.crt …
 
-            And alice asks:
+            And alice connects with:
               curl --cacert ca.crt --cert alice.crt --key alice.key \\
                 https://n1.example:7071/kv/greeting
             """)
 
-    @Argument(help: ArgumentHelp("Where the files are, made if it is missing.", valueName: "folder"))
+    @Argument(help: ArgumentHelp("The output directory; created if it is missing.", valueName: "folder"))
     var folder: String
 
     @Option(
         help: ArgumentHelp(
-            "A node and the names and addresses at which it is reached; may be repeated.",
+            "A node and its host names and addresses; may be repeated.",
             valueName: "name=host,…"))
     var node: [String] = []
 
     @Option(help: ArgumentHelp("A user; may be repeated.", valueName: "name"))
     var client: [String] = []
 
-    @Option(help: ArgumentHelp("For how long the certificates are good.", valueName: "number"))
+    @Option(help: ArgumentHelp("The certificates' validity in days.", valueName: "number"))
     var days = 825
 
-    @Flag(help: "Make new certificates in the place of those that are there. Running nodes take them up.")
+    @Flag(help: "Replace existing certificates. Running nodes reload them.")
     var renew = false
 
-    /// The authority outlives what it signs.
+    /// The CA's validity, which also limits that of the certificates.
     private static let authorityDays = 3_650
 
     func run() throws {
@@ -57,10 +56,10 @@ struct Certs: ParsableCommand {
         if !renew {
             for holder in holders where access("\(folder)/\(holder.name).crt", F_OK) == 0 {
                 throw CommandFailure(
-                    .failure, "\(folder)/\(holder.name).crt is there already: --renew replaces it")
+                    .failure, "\(folder)/\(holder.name).crt already exists: use --renew to replace it")
             }
         }
-        try system("cannot make \(folder)") { () throws(SystemError) in try Files.makeFolder(folder) }
+        try system("cannot create \(folder)") { () throws(SystemError) in try Files.makeFolder(folder) }
         do {
             let authority = try authority(in: folder)
             try checkExpiry(of: authority, in: folder)
@@ -98,7 +97,7 @@ struct Certs: ParsableCommand {
                 throw .usage("--node \"\(text)\" is not of the form name=host,host")
             }
             for host in hosts where !CertificateAuthority.isHost(host) {
-                throw .usage("--node \"\(text)\": \"\(host)\" is neither a host's name nor an address")
+                throw .usage("--node \"\(text)\": \"\(host)\" is neither a host name nor an address")
             }
             holders.append(.node(name: parts[0], hosts: hosts))
         }
@@ -108,10 +107,10 @@ struct Certs: ParsableCommand {
             }
             holders.append(.client(name: name))
         }
-        guard !holders.isEmpty else { throw .usage("nothing to make: name a --node or a --client") }
+        guard !holders.isEmpty else { throw .usage("nothing to create: specify a --node or a --client") }
         let names = holders.map(\.name)
         for (place, name) in names.enumerated() where name == "ca" || names[..<place].contains(name) {
-            throw .usage("\"\(name)\" is taken: each certificate needs a name of its own")
+            throw .usage("\"\(name)\" is taken: each certificate needs a unique name")
         }
         return holders
     }
@@ -132,7 +131,7 @@ struct Certs: ParsableCommand {
         return try Terminal.readAll(file.number, limit: 1 << 20) ?? []
     }
 
-    /// The key first: a node that finds the new certificate finds its key, too.
+    /// Writes the key first, so that a node that sees the new certificate also finds its key.
     private func write(_ pair: KeyPair, as path: String) throws(CommandFailure) {
         for (name, bytes) in [(path + ".key", pair.key), (path + ".crt", pair.certificate)] {
             try system("cannot write \(name)") { () throws(SystemError) in

@@ -10,26 +10,26 @@ import Platform
 import Primitives
 
 extension Serve {
-    /// How a node with an empty data folder comes to a running cluster.
+    /// The options with which a node with an empty data directory joins a running cluster.
     struct Joining: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "If the data directory is empty, join the cluster of these nodes, or rejoin it as the member "
-                    + "of this name. The others reach this node at its URL in --cluster, else at "
-                    + "--advertise, else where it listens.",
+                "If the data directory is empty, join the cluster of these nodes, or rejoin it as the "
+                    + "member of this name. Peers reach this node at its URL in --cluster, or else at "
+                    + "--advertise, or else at its listen address.",
                 valueName: "url,…"))
         var join: String?
 
         @Option(
             help: ArgumentHelp(
-                "What to be there: a voter, as soon as it holds everything, or a learner, which only keeps a "
-                    + "copy. (default: voter)", valueName: "part"))
+                "The role to join with: voter (once it has caught up) or learner, which does not vote. "
+                    + "(default: voter)", valueName: "part"))
         var `as`: Part?
 
         @Option(
             help: ArgumentHelp(
-                "The member that goes once this one has its vote: a dead machine, say, perhaps of the same "
-                    + "name.", valueName: "name"))
+                "The member to remove once this node is a voter, such as a dead machine. It may have "
+                    + "the same name.", valueName: "name"))
         var replace: String?
 
         enum Part: String, ExpressibleByArgument { case voter, learner }
@@ -51,7 +51,7 @@ extension Serve.Joining {
         }
     }
 
-    /// Has the node admitted by the nodes at `urls`, and fills its data directory with the cluster's state.
+    /// Adds the node as a member through `urls`, and initializes its data directory with the cluster's state.
     func join(
         through urls: [String], replacing old: String?, _ configuration: NodeConfiguration,
         _ environment: Environment, _ log: Logger
@@ -77,7 +77,8 @@ extension Serve.Joining {
         let answer = try admit(json.take(), key, &client, log)
         let said = try asking { () throws(ClientError) in try answer.json() }
         guard let id = said.text("id").flatMap({ UInt64($0) }) else {
-            throw CommandFailure(.failure, "\(answer.endpoint) did not say which number this node has")
+            throw CommandFailure(
+                .failure, "the response of \(answer.endpoint) does not contain this node's id")
         }
         let file = configuration.dataDirectory + "/joining.parley"
         var progress = Progress(every: .seconds(5)) { log.info("joining: \($0)") }
@@ -88,12 +89,12 @@ extension Serve.Joining {
         for name in ["joining.parley", "joining"] { unlink(configuration.dataDirectory + "/" + name) }
     }
 
-    /// Asks to be admitted. Refusals are remembered with the key, so each try has one of its own; who was
-    /// interrupted after it had been admitted comes to that one again.
+    /// Requests membership. Rejections are stored under the idempotency key, so each attempt uses a new key.
+    /// A node that was interrupted after its admission replays the keys until it reaches the successful one.
     private func admit(
         _ wish: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
     ) throws(CommandFailure) -> Answer {
-        // An earlier start may have asked with other flags.
+        // An earlier start may have used other flags.
         let key = key + "-" + hexadecimal(fnv1a(wish), digits: 16)
         var (number, waits) = (0, 0)
         while true {
@@ -111,7 +112,7 @@ extension Serve.Joining {
                 log.error(
                     "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
             }
-            // The nodes have just started, or are being brought up to date.
+            // The nodes have just started, or are catching up.
             guard problem.code == "unsafe_membership", waits < 60 else {
                 throw CommandFailure(.refused(problem))
             }

@@ -1,12 +1,12 @@
-// A child that outlives its parent keeps ports and locks. The parent holds the other end of the child's
-// standard input: when it dies, however it dies, the kernel closes that end and the child learns of it.
+// An orphaned child would keep its ports and locks. The parent holds the other end of the child's standard
+// input, which the kernel closes however the parent dies.
 
 import CLISupport
 import Glibc
 import Platform
 
 enum Lifeline {
-    /// How long a node may take to stop after its parent is gone before it is ended the hard way.
+    /// The seconds that a node may take to stop after its parent has died, before it exits forcibly.
     private static let patience: UInt32 = 15
 
     /// Starts a thread that sends this process SIGTERM when standard input ends.

@@ -7,19 +7,18 @@ import Platform
 import Primitives
 public import Telemetry
 
-/// Runs one node until it is told to stop.
+/// Runs one node until it receives a termination signal.
 struct Serve: ParsableCommand, LogsWarnings {
     static let configuration = CommandConfiguration(
         abstract: "Run one node in the foreground.",
         discussion: """
-            Every option can also be given as an environment variable, PARLEY_ and its \
-            name in capitals (--data-dir is PARLEY_DATA_DIR); options win. The variable of a \
-            flag is true or false. An empty variable counts as not set.
+            Every option can also be set as an environment variable: PARLEY_ and its name in capitals \
+            (--data-dir is PARLEY_DATA_DIR). Options take precedence. The variable of a flag is true or \
+            false. An empty variable counts as not set.
 
-            SIGTERM or Ctrl-C stops the node: it hands over leadership, finishes what is \
-            under way and exits with 0. A node that can not start, or can not go on, says \
-            why in one line and exits with 1; a wrong option exits with 2. SIGHUP reloads \
-            certificates and keys and reopens log files.
+            SIGTERM or Ctrl-C stops the node: it transfers leadership, finishes in-flight requests and \
+            exits with 0. A node that can't start or continue prints the reason in one line and exits with \
+            1; an invalid option exits with 2. SIGHUP reloads certificates and keys and reopens log files.
 
             A cluster of one node:
               parley serve --name n1 --data-dir ./n1
@@ -32,8 +31,8 @@ struct Serve: ParsableCommand, LogsWarnings {
               parley serve --name n3 --listen 10.0.0.3:7071 --data-dir /data \\
                 --join http://10.0.0.1:7071
 
-            A node keeps its command for life: it also restarts with it, and rejoins \
-            after it has lost its data directory.
+            A node's command line never has to change: the same one restarts it, and rejoins the cluster \
+            after the loss of its data directory.
             """)
 
     @OptionGroup(title: "Identity") var identity: Identity
@@ -51,32 +50,37 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "Where to listen, for clients and nodes alike; :7071 is every address. "
-                    + "(default: 127.0.0.1:7071)",
+                "The listen address for clients and peers; :7071 means all interfaces. (default: "
+                    + "127.0.0.1:7071)",
                 valueName: "host:port"))
         var listen: String?
 
         @Option(
             help: ArgumentHelp(
-                "The URL that clients are told, by every node; nodes use that of --cluster. (default: that)",
+                """
+                The URL that all nodes give to clients for this node; peers use the one in --cluster. \
+                (default: the URL in --cluster)
+                """,
                 valueName: "url"))
         var advertise: String?
 
         @Option(
             help: ArgumentHelp(
-                "The folder for this node's log and snapshots, made if it is missing.", valueName: "folder"))
+                "The directory for this node's log and snapshots; created if it is missing.",
+                valueName: "folder"))
         var dataDir: String?
 
         @Option(
             help: ArgumentHelp(
-                "The members at the cluster's first start. If they run a cluster already, a node with an "
+                "The initial members of the cluster. If they already run a cluster, a node with an "
                     + "empty data directory joins it. (default: this node alone)",
                 valueName: "name=url,…"))
         var cluster: String?
 
         @Option(
             help: ArgumentHelp(
-                "The cluster's name: nodes of another one are refused. (default: parley)", valueName: "name"))
+                "The cluster's name; nodes of other clusters are rejected. (default: parley)",
+                valueName: "name"))
         var clusterName: String?
 
         @Option(
@@ -87,21 +91,21 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "Keep the cluster from agreeing on a higher level of formats than this, so that it can go "
-                    + "back to an earlier release: 1 for 0.1.0. (default: \(FormatLevel.newest), the newest)",
+                "The highest format level that the cluster may enable, so that it can be downgraded to "
+                    + "an earlier release: 1 for 0.1.0. (default: \(FormatLevel.newest), the newest)",
                 valueName: "level"))
         var maxLevel: UInt16?
     }
 
     struct Timing: ParsableArguments {
         @Option(
-            help: ArgumentHelp("How often a leader shows that it lives. (default: 100ms)", valueName: "time"))
+            help: ArgumentHelp("How often the leader sends heartbeats. (default: 100ms)", valueName: "time"))
         var heartbeatInterval: TimeSpan?
 
         @Option(
             help: ArgumentHelp(
-                "How long followers wait for a leader, to twice that, before they elect one. "
-                    + "(default: 500ms)",
+                "How long followers wait for a leader before they start an election; randomized up to "
+                    + "twice this. (default: 500ms)",
                 valueName: "time"))
         var electionTimeout: TimeSpan?
 
@@ -115,8 +119,8 @@ struct Serve: ParsableCommand, LogsWarnings {
     struct Resources: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "The memory that the node may have: near it, writes that need room are refused. "
-                    + "(default: what the container or the machine has)",
+                "The node's memory limit; near it, writes that need more memory are rejected. "
+                    + "(default: the container's or the machine's memory)",
                 valueName: "size"))
         var memoryLimit: ByteSize?
     }
@@ -124,27 +128,29 @@ struct Serve: ParsableCommand, LogsWarnings {
     struct BackupSettings: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "A directory, or an S3 bucket (s3://bucket/prefix or a URL), into which the node "
-                    + "writes backups by itself: best not on this machine. (default: none)",
+                "A directory or an S3 bucket (s3://bucket/prefix or a URL) for scheduled backups, "
+                    + "preferably on another machine. (default: none)",
                 valueName: "place"))
         var backupTo: String?
 
-        @Option(help: ArgumentHelp("How often. (default: 1h)", valueName: "time"))
+        @Option(help: ArgumentHelp("The time between backups. (default: 1h)", valueName: "time"))
         var backupEvery: TimeSpan?
 
-        @Option(help: ArgumentHelp("How many of this node's stay there. (default: 24)", valueName: "number"))
+        @Option(
+            help: ArgumentHelp(
+                "The number of this node's backups to keep. (default: 24)", valueName: "number"))
         var backupKeep: Int?
     }
 
     struct HTTPSettings: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "How many connections may be open at once. (default: 12000)", valueName: "number"))
+                "The maximum number of open connections. (default: 12000)", valueName: "number"))
         var maxConnections: Int?
 
         @Option(
             help: ArgumentHelp(
-                "Answer only requests whose Host is this one; may be repeated. (default: any)",
+                "Accept only requests with this Host header; may be repeated. (default: any)",
                 valueName: "host"))
         var allowHost: [String] = []
 
@@ -158,8 +164,8 @@ struct Serve: ParsableCommand, LogsWarnings {
     struct Encryption: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "This node's certificate, and those between it and the authority's, in PEM: it speaks HTTPS "
-                    + "then. `parley certs` makes one. (default: none)", valueName: "file"))
+                "This node's certificate and any intermediate certificates, in PEM; enables HTTPS. "
+                    + "`parley certs` creates one. (default: none)", valueName: "file"))
         var tlsCert: String?
 
         @Option(help: ArgumentHelp("The certificate's private key, in PEM.", valueName: "file"))
@@ -167,53 +173,54 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "The authorities that sign clients' certificates, and what they have revoked, in PEM: who "
-                    + "shows no such certificate is refused. (default: none)", valueName: "file"))
+                "The CA certificates and revocation lists for client certificates, in PEM. Clients "
+                    + "without a valid certificate are rejected. (default: none)", valueName: "file"))
         var tlsClientCa: String?
 
         @Option(
             help: ArgumentHelp(
-                "The authorities that sign the other nodes' certificates, in PEM. "
-                    + "(default: --tls-client-ca, or the system's)", valueName: "file"))
+                "The CA certificates that sign the other nodes' certificates, in PEM. (default: "
+                    + "--tls-client-ca, or the system's)", valueName: "file"))
         var tlsCa: String?
 
         @Option(
             help: ArgumentHelp(
-                "A common or alternative name that makes a certificate a node's, such as *.parley.example; "
-                    + "may be repeated. (default: the organizational unit parley-node)", valueName: "name"))
+                "A common name or alternative name that identifies a node's certificate, such as "
+                    + "*.parley.example; may be repeated. (default: the organizational unit parley-node)",
+                valueName: "name"))
         var tlsPeerName: [String] = []
 
         @Flag(
             help: ArgumentHelp(
-                "Also serve who speaks plain HTTP, shows no certificate or does not know the cluster's key: "
-                    + "only while a cluster changes over, node by node."))
+                "Also accept plain HTTP, and clients or peers without a certificate or the cluster "
+                    + "key. Use this only during a rolling migration."))
         var allowInsecure = false
     }
 
     struct LogSettings: ParsableArguments {
-        @Option(help: ArgumentHelp("The least level of lines to write. (default: info)", valueName: "level"))
+        @Option(help: ArgumentHelp("The minimum log level. (default: info)", valueName: "level"))
         var logLevel: Logger.Level?
 
         @Option(
-            help: ArgumentHelp("How lines are written to standard error. (default: text)", valueName: "form"))
+            help: ArgumentHelp("The format of the log on standard error. (default: text)", valueName: "form"))
         var logFormat: LogFormat?
 
         @Option(
             help: ArgumentHelp(
-                "A file in which it stands who changed what, and who was refused, a line of JSON each. "
-                    + "(default: none)", valueName: "file"))
+                "A file that records changes and rejected requests, one line of JSON each. (default: "
+                    + "none)", valueName: "file"))
         var auditLog: String?
 
         @Option(
             help: ArgumentHelp(
-                "Begin a new one when it has come to this size; four older ones stay, as file.1 to file.4. "
+                "Rotate the audit log at this size, keeping four older files as file.1 to file.4. "
                     + "(default: 64MiB)", valueName: "size"))
         var auditLogSize: ByteSize?
 
-        @Flag(help: "Take faults on links and pauses by API: never on a cluster that anybody needs.")
+        @Flag(help: "Enable the fault injection API. Never use this in production.")
         var enableFaults = false
 
-        @Flag(help: "Stop when standard input ends: for a parent process whose death must stop the node.")
+        @Flag(help: "Stop when standard input is closed, so that the node exits with its parent.")
         var exitWithStdin = false
     }
 
@@ -223,7 +230,7 @@ struct Serve: ParsableCommand, LogsWarnings {
         let configuration = try configuration(environment)
         let level = Logger.Level(rawValue: configuration.logLevel) ?? .info
         let (format, exitsWithStdin) = try logging.processSettings(environment)
-        let lines = try system("cannot write a log") { () throws(SystemError) in
+        let lines = try system("cannot start logging") { () throws(SystemError) in
             try startLogging(node: configuration.name, format: format, level: level)
         }
         if exitsWithStdin { try Lifeline.watchStandardInput() }
@@ -242,10 +249,10 @@ struct Serve: ParsableCommand, LogsWarnings {
                 log.info($0)
             }
             _ = lines.flush(within: .seconds(1))
-            // Exit handlers would pull libraries away from under the thread that still runs.
+            // Exit handlers would tear down libraries that the remaining thread still uses.
             if exit == .interrupted { _exit(0) }
         } catch {
-            // If nobody reads the log, nobody would read the reason either, and to tell it would never end.
+            // If the log is blocked, writing the error message would block forever too.
             guard lines.flush(within: .seconds(1)) else { _exit(ExitStatus.failure.rawValue) }
             switch error {
             case StartError.usage(let line): throw CommandFailure.usage(line)
@@ -272,8 +279,7 @@ extension LogFormat: ExpressibleByArgument {
 }
 
 extension Logger {
-    /// Logs what happened to a node. `parley dev` reads these lines, so the metadata are part of an
-    /// interface.
+    /// Logs a node event. `parley dev` parses these lines, so the metadata is part of an interface.
     fileprivate func info(_ event: NodeNews) {
         switch event {
         case .listening(let url):
@@ -299,7 +305,7 @@ extension Logger {
         }
     }
 
-    /// What ties the line to the trace of the caller, under the names that OpenTelemetry gives them.
+    /// Returns the caller's trace context, under OpenTelemetry's field names.
     private func metadata(of news: RequestNews) -> Logger.Metadata {
         var metadata: Logger.Metadata = [
             "event": "request", "trace_id": "\(news.trace.traceID)", "span_id": "\(news.trace.spanID)",

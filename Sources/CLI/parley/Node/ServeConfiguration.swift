@@ -1,4 +1,4 @@
-// From flags and environment to a configuration that makes sense, or to one line that says what does not.
+// Builds a node's configuration from flags and the environment, or fails with a one-line error.
 
 import CLISupport
 import Glibc
@@ -12,7 +12,7 @@ import TLS
 import Telemetry
 
 extension Serve.Identity {
-    /// Who the node is and to whom it belongs, as the flags and the environment say.
+    /// Returns a configuration with the node's identity and membership, from the flags and the environment.
     func configuration(
         _ environment: Environment, scheme: String = "http", joinURLs: [String] = []
     ) throws(CommandFailure) -> NodeConfiguration {
@@ -39,7 +39,7 @@ extension Serve.Identity {
                     "--cluster names \(names), but this node's --name is \(name); a node that is not listed "
                         + "needs --join")
             }
-            // It shares its flags with the founders, any of which can admit it.
+            // The node has the same flags as the initial members, any of which can admit it.
             joinURLs += members.map(\.url).filter { !joinURLs.contains($0) }
             (list, members) = (nil, try Serve.members(alone))
         }
@@ -69,7 +69,7 @@ extension Serve.Identity {
         }
         if let level = try environment.value(maxLevel, "PARLEY_MAX_LEVEL") {
             guard (1...FormatLevel.newest.rawValue).contains(level) else {
-                throw .usage("--max-level \(level): this release knows 1 to \(FormatLevel.newest)")
+                throw .usage("--max-level \(level): this release supports 1 to \(FormatLevel.newest)")
             }
             configuration.highestLevel = FormatLevel(level)
         }
@@ -85,7 +85,7 @@ extension Serve.Identity {
 }
 
 extension Serve.Encryption {
-    /// The files that the flags and the environment name; nil if they name none.
+    /// Returns the TLS files from the flags and the environment; nil if there are none.
     func files(_ environment: Environment) throws(CommandFailure) -> TLSFiles? {
         let certificate = try environment.value(tlsCert, "PARLEY_TLS_CERT")
         let key = try environment.value(tlsKey, "PARLEY_TLS_KEY")
@@ -94,7 +94,7 @@ extension Serve.Encryption {
         let peerNames = environment.list(tlsPeerName, "PARLEY_TLS_PEER_NAME")
         guard let certificate, let key else {
             guard certificate == nil, key == nil, clients == nil, authorities == nil, peerNames.isEmpty else {
-                throw .usage("for TLS, --tls-cert and --tls-key are needed, both")
+                throw .usage("TLS needs both --tls-cert and --tls-key")
             }
             return nil
         }
@@ -117,14 +117,14 @@ extension Serve.LogSettings {
         )
     }
 
-    /// Where it is written who asks for what; nil: nowhere.
+    /// Returns the audit log settings; nil if there is no audit log file.
     fileprivate func audit(_ environment: Environment) throws(CommandFailure) -> AuditLog? {
         let size = try environment.value(auditLogSize, "PARLEY_AUDIT_LOG_SIZE")
         guard let path = try environment.value(auditLog, "PARLEY_AUDIT_LOG") else {
             guard size == nil else { throw .usage("--audit-log-size needs --audit-log") }
             return nil
         }
-        guard !path.isEmpty else { throw .usage("--audit-log: the name of a file is needed") }
+        guard !path.isEmpty else { throw .usage("--audit-log needs a file name") }
         guard let size else { return AuditLog(path: path) }
         guard size.bytes >= 1 << 20 else { throw .usage("--audit-log-size must be at least 1MiB") }
         return AuditLog(path: path, bytes: size.bytes)
@@ -132,7 +132,7 @@ extension Serve.LogSettings {
 }
 
 extension TLSFiles {
-    /// Who joins a cluster asks it as a client does, whose files the environment names.
+    /// A joining node connects as a client, and clients read their TLS files from the environment.
     func showToOtherNodes() {
         if let authorities = authorities ?? clientAuthorities { setenv("PARLEY_CA", authorities, 0) }
         setenv("PARLEY_CLIENT_CERT", certificate, 0)
@@ -141,7 +141,7 @@ extension TLSFiles {
 }
 
 extension Serve {
-    /// The configuration that the flags and the environment ask for.
+    /// Returns the configuration that the flags and the environment specify.
     func configuration(_ environment: Environment) throws(CommandFailure) -> NodeConfiguration {
         let files = try encryption.files(environment)
         var configuration = try identity.configuration(
@@ -195,7 +195,7 @@ extension Serve {
         return configuration
     }
 
-    /// Reads `n1=http://host:port,n2=…`.
+    /// Parses `n1=http://host:port,n2=…`.
     static func members(_ text: String) throws(CommandFailure) -> [(name: String, url: String)] {
         var members: [(name: String, url: String)] = []
         for part in text.split(separator: ",") {
@@ -229,7 +229,7 @@ extension Serve {
     ) throws(CommandFailure) -> Instant.Span {
         let variable = "PARLEY_" + name.dropFirst(2).uppercased().split(separator: "-").joined(separator: "_")
         guard let given = try environment.value(flag, variable) else { return fallback }
-        guard given.span > .zero else { throw .usage("\(name) must be more than nothing") }
+        guard given.span > .zero else { throw .usage("\(name) must be greater than zero") }
         return given.span
     }
 }
