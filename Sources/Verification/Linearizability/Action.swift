@@ -1,7 +1,7 @@
 public import Primitives
 
 extension HistoryOperation {
-    /// What a client asked: the operations of the store, and a put that compares values as a register has it.
+    /// A client's request: one of the store's operations, or a register-style compare-and-swap put.
     public enum Action: Sendable, Equatable {
         /// Reads a key.
         case get([UInt8], Freshness = .linearizable)
@@ -13,15 +13,15 @@ extension HistoryOperation {
         case delete([UInt8], if: Condition? = nil, mustExist: Bool = false)
         /// Deletes all keys of a selection at one revision.
         case deleteRange(KeySelection)
-        /// Adds to a value that is decimal text; an absent key counts as 0.
+        /// Adds to a value stored as decimal text. An absent key counts as 0.
         case increment([UInt8], by: Int64)
-        /// Writes many values at one revision. With `createOnly` keys that exist are left alone. If a key
-        /// comes twice, its last value is written (its first with `createOnly`).
+        /// Writes several values at one revision. With `createOnly`, existing keys are skipped. If a key
+        /// appears twice, its last value is written (its first with `createOnly`).
         case batch([Put], createOnly: Bool = false)
-        /// Reads and writes that depend on conditions. If it is `dry`, it only says what it would do.
+        /// Conditional reads and writes. A dry run only reports what the transaction would do.
         case transaction(Transaction, dry: Bool = false)
 
-        /// Whether it changes nothing.
+        /// Whether the operation is read-only.
         public var isRead: Bool {
             switch self {
             case .get, .list: true
@@ -30,7 +30,7 @@ extension HistoryOperation {
             }
         }
 
-        /// How fresh a read must be; writes see the latest state.
+        /// The consistency level of a read. Writes always see the latest state.
         var freshness: Freshness {
             switch self {
             case .get(_, let freshness), .list(_, let freshness): freshness
@@ -44,44 +44,44 @@ extension HistoryOperation {
         package var key: [UInt8]
         package var value: [UInt8]
 
-        /// Makes the write.
+        /// Creates a put.
         public init(key: [UInt8], value: [UInt8]) {
             self.key = key
             self.value = value
         }
     }
 
-    /// How fresh a read must be.
+    /// The consistency level of a read.
     public enum Freshness: Sendable, Equatable {
-        /// It sees every write that was completed before it began.
+        /// The read sees every write that completed before it began.
         case linearizable
-        /// It may see a state of the past.
+        /// The read may see an earlier state.
         case stale
-        /// It sees the state of this revision.
+        /// The read sees the state at this revision.
         case at(Revision)
     }
 
-    /// What must hold of a key for a write to happen.
+    /// A precondition of a write.
     public enum Condition: Sendable, Equatable {
-        /// It was last written at this revision.
+        /// The key was last written at this revision.
         case revision(Revision)
-        /// It does not exist.
+        /// The key does not exist.
         case absent
-        /// It exists.
+        /// The key exists.
         case exists
-        /// It has this value.
+        /// The key has this value.
         case value([UInt8])
     }
 }
 
-/// Some of the keys, in the order of their bytes.
+/// A set of keys, in byte order.
 public enum KeySelection: Sendable, Equatable {
-    /// Those that begin with these bytes.
+    /// The keys with this prefix.
     case prefix([UInt8])
-    /// Those from `start` up to but not including `end`; to the last one if `end` is nil.
+    /// The keys from `start` up to but not including `end`. A nil `end` means no upper bound.
     case range(start: [UInt8], end: [UInt8]?)
 
-    /// Whether a key is one of them.
+    /// Returns whether the selection contains `key`.
     public func contains(_ key: [UInt8]) -> Bool {
         switch self {
         case .prefix(let prefix): return key.starts(with: prefix)

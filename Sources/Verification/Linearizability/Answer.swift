@@ -1,40 +1,40 @@
 public import Primitives
 
 extension HistoryOperation {
-    /// What the store said. What is nil was not told, and is not checked.
+    /// The store's response. Nil fields were not reported and are not checked.
     public enum Answer: Sendable, Equatable {
-        /// To a get: there is no such key.
+        /// Response to a get: the key does not exist.
         case absent
-        /// To a get: this is the key.
+        /// Response to a get: the key's value and metadata.
         case found(Sighting)
-        /// To a list: these are the keys.
+        /// Response to a list: the matching keys.
         case items([Item])
-        /// To a put: it was written.
+        /// Response to a put: the value was written.
         case written(revision: Revision? = nil, createRevision: Revision? = nil, version: UInt64? = nil)
-        /// To a delete or a delete of a range: how many keys are gone, and since which revision if any.
+        /// Response to a delete or range delete: the number of deleted keys and the revision, if any.
         case deleted(Int, revision: Revision? = nil)
-        /// To an increment: the sum.
+        /// Response to an increment: the new value.
         case incremented(Int64, revision: Revision? = nil, version: UInt64? = nil)
-        /// To a batch: what became of each put, in the order of the batch.
+        /// Response to a batch: the result of each put, in request order.
         case batch([BatchResult])
-        /// To a transaction: what it did, at which revision if it changed anything. A dry one tells no
-        /// revisions that there are not.
+        /// Response to a transaction: its results, and its revision if it changed anything. A dry run reports
+        /// no new revisions.
         case transaction(TransactionAnswer, revision: Revision? = nil)
-        /// To any write: it changed nothing.
+        /// Response to any write: it was rejected and changed nothing.
         case refused(Refusal)
     }
 
-    /// What was seen of a key.
+    /// The observed value and metadata of a key.
     public struct Sighting: Sendable, Equatable {
         package var value: [UInt8]?
         /// The revision of the last write.
         public var revision: Revision?
-        /// The revision that made the key.
+        /// The revision that created the key.
         public var createRevision: Revision?
-        /// How many times it was written since it was made.
+        /// The number of writes since the key was created.
         public var version: UInt64?
 
-        /// Makes a sighting.
+        /// Creates an observed value.
         public init(
             value: [UInt8]? = nil, revision: Revision? = nil, createRevision: Revision? = nil,
             version: UInt64? = nil
@@ -46,110 +46,109 @@ extension HistoryOperation {
         }
     }
 
-    /// A line of a list.
+    /// One item of a list response.
     public struct Item: Sendable, Equatable {
         package var key: [UInt8]
-        /// What was told of it.
+        /// The key's reported value and metadata.
         public var sighting: Sighting
 
-        /// Makes a line.
+        /// Creates an item.
         public init(key: [UInt8], _ sighting: Sighting) {
             self.key = key
             self.sighting = sighting
         }
     }
 
-    /// What became of one put of a batch.
+    /// The result of one put in a batch.
     public enum BatchResult: Sendable, Equatable {
-        /// It was written.
+        /// The value was written.
         case written(Revision?)
-        /// The key existed and the batch was to create only.
+        /// The key already existed and the batch was create-only.
         case exists
     }
 
-    /// Why a write changed nothing.
+    /// The reason that a write was rejected.
     public enum Refusal: Sendable, Equatable {
-        /// Its condition did not hold.
+        /// The write's condition failed.
         case condition(Current)
         /// The key to delete does not exist.
         case notFound
-        /// The value to increment is no number.
+        /// The value to increment is not an integer.
         case notAnInteger
-        /// The sum would be too large.
+        /// The sum would overflow.
         case overflow
-        /// Conditions of a transaction did not hold; none if it was not told which.
+        /// A transaction's conditions failed. The list is empty if the response did not identify them.
         case conditions([FailedCondition])
-        /// The step at this place, counted through the branches from the outermost on, could not be done.
+        /// A step failed. `at` is its index path through the nested branches, outermost first.
         case step(at: [Int], StepRefusal)
     }
 
-    /// What a refusal told of the key.
+    /// The key's current state, as reported in a rejection.
     public enum Current: Sendable, Equatable {
-        /// Nothing.
+        /// The state was not reported.
         case untold
-        /// It does not exist.
+        /// The key does not exist.
         case absent
-        /// Its last write was at this revision.
+        /// The key was last written at this revision.
         case revision(Revision)
     }
 }
 
 extension HistoryOperation {
-    /// The revision at which the store was changed, if it was and this was told.
+    /// The revision that this operation created, if it changed the store and reported one.
     var writtenRevision: Revision? {
         guard case .ok(let answer, _) = outcome, !action.isDry else { return nil }
         return answer.writtenRevision
     }
 
-    /// Whether the answer says that the store was changed.
+    /// Whether the response reports a change to the store.
     var hasChanged: Bool {
         guard case .ok(let answer, _) = outcome, !action.isDry else { return false }
         return answer.hasChanged
     }
 
-    /// Whether it may have changed the store without anybody having said so.
+    /// Whether this is a write with an unknown outcome.
     var isOpenWrite: Bool {
         if case .unknown = outcome { return !action.isRead }
         return false
     }
 
-    /// Whether there is an answer.
     var isAnswered: Bool { if case .ok = outcome { true } else { false } }
 
-    /// Whether it is labelled as certainly not applied.
+    /// Whether this is a write reported as definitely not applied.
     var isFailedWrite: Bool {
         if case .failed = outcome { return !action.isRead }
         return false
     }
 
-    /// Why the answer can not be one to what was asked; nil if it can. This is about its form alone.
+    /// The reason that the response is structurally invalid for the request, or nil if it is well-formed.
     var malformation: String? {
         guard case .ok(let answer, let seen) = outcome else { return nil }
         if case .at(let revision) = action.freshness, let seen, seen != revision {
-            return "it reflects revision \(seen) although revision \(revision) was asked for"
+            return "it reflects revision \(seen) although revision \(revision) was requested"
         }
         switch (action, answer) {
         case (.get, .absent), (.get, .found), (.put, .written), (.increment, .incremented): return nil
         case (.put, .refused(let refusal)), (.delete, .refused(let refusal)),
             (.increment, .refused(let refusal)):
-            return refusal.isOfTransaction ? "the answer is of another kind than the question" : nil
+            return refusal.isOfTransaction ? "the response type does not match the request" : nil
         case (.delete, .deleted(let count, _)):
-            return (0...1).contains(count) ? nil : "it says that \(count) keys were deleted"
-        case (.deleteRange, .deleted(let count, _)): return count >= 0 ? nil : "the count is below zero"
+            return (0...1).contains(count) ? nil : "it reports that \(count) keys were deleted"
+        case (.deleteRange, .deleted(let count, _)): return count >= 0 ? nil : "the count is negative"
         case (.list(let selection, _), .items(let items)):
             return HistoryOperation.malformation(of: items, in: selection)
         case (.transaction(let transaction, _), .transaction(let answer, let revision)):
             return malformation(of: answer, revision, transaction)
         case (.transaction(let transaction, _), .refused(.conditions(let failed))):
-            if transaction.otherwise != nil { return "it was refused although it says what to do else" }
+            if transaction.otherwise != nil { return "it was rejected although it has an else branch" }
             let indices = transaction.conditions.indices
             return indices.isEmpty || failed.contains { !indices.contains($0.index) }
-                ? "it failed by a condition that there is not" : nil
+                ? "it reports a failed condition that does not exist" : nil
         case (.transaction, .refused(.step)): return nil
         case (.batch(let puts, let createOnly), .batch(let results)):
             if puts.count != results.count { return "it has \(results.count) results for \(puts.count) puts" }
             if !createOnly, results.contains(.exists) {
-                return "it spared a key although it was to overwrite"
+                return "it skipped an existing key although it is not create-only"
             }
             if createOnly, let key = twiceCreated(puts, results) {
                 return "it created \(readable(key)) twice"
@@ -157,7 +156,7 @@ extension HistoryOperation {
             var revisions: [Revision] = []
             for case .written(let revision?) in results { revisions.append(revision) }
             return revisions.allSatisfy { $0 == revisions[0] } ? nil : "one batch has two revisions"
-        default: return "the answer is of another kind than the question"
+        default: return "the response type does not match the request"
         }
     }
 
@@ -174,16 +173,16 @@ extension HistoryOperation {
     ) -> String? {
         if let reason = transaction.malformation(of: answer) { return reason }
         let told = answer.writtenRevisions
-        if revision != nil, !answer.hasChanged { return "it made a revision although it changed nothing" }
-        if action.isDry { return told.isEmpty ? nil : "a dry one tells a revision of its own" }
+        if revision != nil, !answer.hasChanged { return "it created a revision although it changed nothing" }
+        if action.isDry { return told.isEmpty ? nil : "a dry run reports a new revision" }
         if told.contains(where: { $0 != revision ?? told[0] }) { return "one transaction has two revisions" }
         return nil
     }
 
-    /// Why these can not be the keys of a selection; nil if they can.
+    /// Returns the reason that `items` is not a valid listing of `selection`, or nil if it is.
     static func malformation(of items: [Item], in selection: KeySelection) -> String? {
         if let stranger = items.first(where: { !selection.contains($0.key) }) {
-            return "it lists \(readable(stranger.key)), which was not asked for"
+            return "it lists \(readable(stranger.key)), which was not requested"
         }
         for (item, next) in zip(items, items.dropFirst())
         where !item.key.lexicographicallyPrecedes(next.key) {
@@ -194,7 +193,7 @@ extension HistoryOperation {
 }
 
 extension HistoryOperation.Answer {
-    /// The revision that the change made, if there was one and it was told.
+    /// The revision that the write created, if it changed the store and reported one.
     var writtenRevision: Revision? {
         switch self {
         case .written(let revision, _, _), .incremented(_, let revision, _): return revision
@@ -208,7 +207,7 @@ extension HistoryOperation.Answer {
         }
     }
 
-    /// Whether it says that the store was changed.
+    /// Whether the response reports a change to the store.
     var hasChanged: Bool {
         switch self {
         case .written, .incremented: true
@@ -221,7 +220,7 @@ extension HistoryOperation.Answer {
 }
 
 extension HistoryOperation.Refusal {
-    /// Whether only transactions are refused so.
+    /// Whether this rejection applies only to transactions.
     fileprivate var isOfTransaction: Bool {
         switch self {
         case .condition, .notFound, .notAnInteger, .overflow: false
@@ -231,6 +230,6 @@ extension HistoryOperation.Refusal {
 }
 
 extension HistoryOperation.Action {
-    /// Whether it only asks what would be done.
+    /// Whether this is a dry run.
     var isDry: Bool { if case .transaction(_, let isDry) = self { isDry } else { false } }
 }

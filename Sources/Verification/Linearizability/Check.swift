@@ -1,42 +1,41 @@
-/// What the search looks at together.
+/// Which keys the search checks together.
 public enum SearchScope: Sendable {
-    /// Each key by itself (P-compositionality). What concerns several keys is judged as if it had been done
-    /// key by key, so that it is not noticed if an operation took effect in part.
+    /// Checks each key separately (P-compositionality). Multi-key operations are split by key, so atomicity
+    /// violations are not detected.
     case keys
-    /// Keys that an operation names together are searched together. Dearer by far.
+    /// Checks keys together if an operation uses them together. This is far more expensive.
     case whole
 }
 
-/// How many steps a search may take for each key unless told otherwise: some seconds.
+/// The default number of search steps per key, which takes a few seconds.
 public let defaultSearchBudget = 3_000_000
 
-/// How many operations may be looked at to make evidence short unless told otherwise, summed over all smaller
-/// histories that are tried: some seconds. What is left then is evidence, too, but perhaps not the shortest.
+/// The default budget for shrinking a counterexample, in operations summed over all candidate histories. It
+/// takes a few seconds. If it runs out, the counterexample is valid but may not be minimal.
 public let defaultShortening = 1_000_000
 
-/// Replays a history in the order of its revisions, in time n log n.
+/// Replays a history in revision order, in O(n log n) time.
 ///
-/// It checks that no revision was given twice; that the revisions agree with the order in time; that every
-/// answer, also a stale one, is what a store would have said at its revision; and, if the history is
-/// exclusive, that no revision is left over. A write of unknown outcome may stand at any revision that is
-/// free and higher than those told before it was invoked, or at none. A write labelled as not applied may
-/// not.
+/// Checks that no revision was assigned twice, that revisions agree with real-time order, that every response
+/// (including stale reads) matches the state at its revision, and, if the history is exclusive, that every
+/// revision is accounted for. A write with an unknown outcome may take any unclaimed revision above those
+/// reported before its invocation, or none. A write reported as not applied may not take one.
 ///
-/// Every write that changed something must tell its revision, otherwise the replay is undecided. If all do,
-/// and the budget suffices, the verdict is exact. Without writes of unknown outcome there is nothing to
-/// search for. `shortening` bounds the work on the evidence; 0 leaves it as it was found.
+/// Every write that changed the store must report its revision, or the replay is undecided. If all do and the
+/// budget suffices, the verdict is exact. Only writes with unknown outcomes require a search. `shortening`
+/// limits the work spent shrinking a counterexample; 0 disables shrinking.
 public func checkRevisions(
     _ history: History, budget: Int = defaultSearchBudget, shortening: Int = defaultShortening
 ) -> Verdict {
     RevisionReplay(history, budget: budget).verdict(shortening: shortening)
 }
 
-/// Searches for an order that explains every answer, without believing that revisions are in order: they are
-/// opaque names of versions, as entity tags are. Reads of the past are not looked at.
+/// Searches for a linearization that explains every response. Revisions are treated as opaque version
+/// identifiers, like entity tags, and not assumed to be ordered. Stale and historical reads are ignored.
 ///
-/// An operation of unknown outcome may take effect at any time after its invocation, or never. The budget
-/// counts steps, not time, so that a verdict is the same on every machine; so does `shortening`, which bounds
-/// the work on the evidence, and leaves it as it was found if 0.
+/// An operation with an unknown outcome may take effect at any time after its invocation, or never. `budget`
+/// and `shortening` count steps rather than time, so the verdict is the same on every machine. `shortening`
+/// limits the work spent shrinking a counterexample; 0 disables shrinking.
 public func checkLinearizability(
     _ history: History, scope: SearchScope = .keys, budget: Int = defaultSearchBudget,
     shortening: Int = defaultShortening
@@ -44,10 +43,10 @@ public func checkLinearizability(
     BlackBox(history, scope: scope, budget: budget).verdict(shortening: shortening)
 }
 
-/// Asks both checkers and says how their verdicts fit together, and what the pair says.
+/// Runs both checkers and returns their verdicts and whether they agree.
 ///
-/// The pair decides whether a store can have given these answers at these times with these revisions; see
-/// ``Judgement/verdict``.
+/// Together they decide whether a store could have returned these responses at these times with these
+/// revisions; see ``CombinedVerdict/verdict``.
 public func judge(
     _ history: History, scope: SearchScope = .keys, budget: Int = defaultSearchBudget,
     shortening: Int = defaultShortening
@@ -63,7 +62,7 @@ public func judge(
         }
     var judgement = Judgement(revisions: revisions, search: search, agreement: agreement)
     guard case .undecided(.noRevisions) = revisions, !search.isViolation else { return judgement }
-    // Without revisions and reads of the past the search of the whole knows all there is.
+    // Without revisions or stale and historical reads, a search over all keys is conclusive.
     let isPlain = history.operations.allSatisfy { operation in
         if case .transaction = operation.action { return false }
         return !operation.tellsRevisions

@@ -1,6 +1,6 @@
 import Primitives
 
-// What the checkers find, before it is explained.
+// Raw checker results, before they are turned into counterexamples.
 
 /// The outcome of one check.
 enum CheckResult {
@@ -9,34 +9,34 @@ enum CheckResult {
     case violation(Finding)
 }
 
-/// What is wrong, in short.
+/// A summary of a violation.
 struct Finding {
     var kind: Counterexample.Kind
-    /// The keys that it concerns; nil if it concerns the order of all operations.
+    /// The affected keys, or nil if the violation is in the order of all operations.
     var keys: [[UInt8]]?
-    /// The id of the operation that cannot be.
+    /// The id of the offending operation.
     var culprit: Int?
-    /// The ids of the operations that prove it; empty if they must be looked for.
+    /// The ids of the operations that prove the violation. Empty if they have yet to be found.
     var proof: [Int] = []
-    /// One sentence; empty if it must be looked for.
+    /// A one-sentence explanation. Empty if it has yet to be found.
     var reason = ""
-    /// Whether it shows only if keys are looked at together.
+    /// Whether the violation appears only when keys are checked together.
     var scope = SearchScope.keys
-    /// Whether it takes all operations together to show it.
+    /// Whether all operations are needed to show the violation.
     var isAboutAll = false
 }
 
-/// Revisions from here on are not believed: JSON numbers are exact below.
+/// Revisions at or above this limit are invalid, because JSON numbers are exact only below it.
 let revisionLimit: UInt64 = 1 << 53
 
-/// An answer that is wrong whatever the store holds.
+/// Finds a response that is invalid regardless of the store's state.
 func malformedAnswer(in history: History) -> Finding? {
     for operation in history.operations {
         if let reason = operation.malformation {
             return malformed(operation, reason)
         }
         if operation.toldRevisions.contains(where: { $0.rawValue >= revisionLimit }) {
-            return malformed(operation, "it tells a revision of 2^53 or above")
+            return malformed(operation, "it reports a revision of 2^53 or above")
         }
         guard case .deleteRange(let selection) = operation.action,
             case .ok(.deleted(let count, _), _) = operation.outcome, count > 0
@@ -55,7 +55,7 @@ private func malformed(_ operation: HistoryOperation, _ reason: String) -> Findi
 }
 
 extension HistoryOperation {
-    /// Whether anything about it speaks of a revision.
+    /// Whether the request or the response mentions a revision.
     var tellsRevisions: Bool {
         switch action {
         case .put(_, _, .revision), .delete(_, .revision, _): true
@@ -65,7 +65,7 @@ extension HistoryOperation {
         }
     }
 
-    /// Every revision in the answer. The store had reached all of them when it was given.
+    /// All revisions in the response. The store had reached each of them when it responded.
     var toldRevisions: [Revision] {
         guard case .ok(let answer, let revision) = outcome else { return [] }
         return (revision.map { [$0] } ?? []) + answer.toldRevisions
@@ -73,7 +73,7 @@ extension HistoryOperation {
 }
 
 extension HistoryOperation.Answer {
-    /// The conditions of a transaction that did not hold.
+    /// The transaction's failed conditions.
     var failed: [HistoryOperation.FailedCondition] {
         switch self {
         case .refused(.conditions(let failed)): failed
@@ -82,7 +82,7 @@ extension HistoryOperation.Answer {
         }
     }
 
-    /// Every revision that it tells.
+    /// All revisions in the response.
     var toldRevisions: [Revision] {
         var told: [Revision] = []
         func add(_ sighting: HistoryOperation.Sighting) {
@@ -112,12 +112,12 @@ extension HistoryOperation.Answer {
 }
 
 extension HistoryOperation.FailedCondition {
-    /// The revision of a key that it tells.
+    /// The key's revision, if reported.
     fileprivate var toldRevision: Revision? { revision.flatMap { $0 > 0 ? Revision($0) : nil } }
 }
 
 extension HistoryOperation.Transaction.Condition {
-    /// Whether it compares with a revision.
+    /// Whether the condition compares a revision.
     var isAboutRevisions: Bool {
         switch self {
         case .number(_, let property, _, _): property != .version

@@ -1,27 +1,27 @@
 public import Primitives
 
-/// What clients asked of a store and what they were answered.
+/// The requests that clients sent to a store, and the responses.
 ///
-/// All keys are absent at the beginning.
+/// All keys are initially absent.
 public struct History: Sendable, Equatable {
-    /// The operations in the order of their invocation; no two have the same id.
+    /// The operations in invocation order. Their ids are unique.
     public private(set) var operations: [HistoryOperation]
-    /// Whether nobody but these clients changed the store, so that each revision is one of theirs.
+    /// Whether only these clients changed the store, so that every revision belongs to one of their writes.
     public var isExclusive: Bool
     /// The store's revision before the first operation.
     public var startRevision: Revision
 
-    /// Makes a history; the operations may come in any order. Stops the process if an id occurs twice.
+    /// Creates a history from operations in any order. Traps on a duplicate id.
     public init(
         _ operations: [HistoryOperation], isExclusive: Bool = false, startRevision: Revision = Revision(1)
     ) {
         self.operations = operations.sorted { ($0.invoked, $0.id) < ($1.invoked, $1.id) }
         self.isExclusive = isExclusive
         self.startRevision = startRevision
-        precondition(Set(operations.map(\.id)).count == operations.count, "an operation's id occurs twice")
+        precondition(Set(operations.map(\.id)).count == operations.count, "duplicate operation id")
     }
 
-    /// The same history with other operations.
+    /// Returns a copy of the history with different operations.
     func with(_ operations: [HistoryOperation]) -> History {
         History(operations, isExclusive: isExclusive, startRevision: startRevision)
     }
@@ -29,22 +29,22 @@ public struct History: Sendable, Equatable {
 
 /// One operation of one client.
 public struct HistoryOperation: Sendable, Equatable {
-    /// A number that no other operation of the history has.
+    /// An identifier that is unique within the history.
     public var id: Int
-    /// The client. It has one operation under way at a time, but for those whose outcome it does not know.
+    /// The client. It has one operation in flight at a time, apart from those with unknown outcomes.
     public var client: Int
-    /// The node that was asked, if that is of interest.
+    /// The node that received the request, if recorded.
     public var node: String?
-    /// What was asked.
+    /// The request.
     public var action: Action
     /// When the request was sent, in nanoseconds from an origin that all operations share.
     public var invoked: Int64
-    /// When the answer was there; with an unknown outcome when the client gave up, nil if it never did.
+    /// When the response arrived. For an unknown outcome, when the client gave up, or nil if it never did.
     public var returned: Int64?
-    /// What came of it.
+    /// The operation's outcome.
     public var outcome: Outcome
 
-    /// Makes an operation.
+    /// Creates an operation.
     public init(
         id: Int, client: Int, node: String? = nil, action: Action, invoked: Int64, returned: Int64?,
         outcome: Outcome
@@ -58,14 +58,14 @@ public struct HistoryOperation: Sendable, Equatable {
         self.outcome = outcome
     }
 
-    /// What came of an operation.
+    /// The outcome of an operation.
     public enum Outcome: Sendable, Equatable {
-        /// The store answered. `at` is the store's revision that the answer reflects if that is known
-        /// exactly; a write that changed something tells it in the answer itself.
+        /// The store responded. `at` is the store revision that the response reflects, if known exactly. A
+        /// write that changed the store reports its revision in the response instead.
         case ok(Answer, at: Revision? = nil)
-        /// It was certainly not applied and never will be; the label `applied: no` of an error.
+        /// The operation was not applied and never will be. Corresponds to `applied: no` in an error.
         case failed(String)
-        /// It may be applied at any later time, or never.
+        /// The operation may be applied at any later time, or never.
         case unknown(String)
     }
 }

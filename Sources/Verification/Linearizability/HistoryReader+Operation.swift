@@ -2,7 +2,7 @@ import JSON
 import Primitives
 
 extension LineReader {
-    /// One operation with all of its members.
+    /// Parses one operation.
     mutating func operation() throws(HistoryError) -> HistoryOperation {
         let id = Int(try need(integer("id"), "id"))
         let client = Int(try need(integer("client"), "client"))
@@ -18,7 +18,7 @@ extension LineReader {
             outcome: outcome)
     }
 
-    // MARK: What was asked
+    // MARK: Requests
 
     mutating func action(depth: Int = 1) throws(HistoryError) -> HistoryOperation.Action {
         let name = try need(text("op"), "op")
@@ -31,7 +31,7 @@ extension LineReader {
         case "increment": return .increment(try key(), by: try need(integer("by"), "by"))
         case "batch": return .batch(try puts(), createOnly: try flag("create_only"))
         case "transaction": return .transaction(try transaction(depth: depth), dry: try flag("dry"))
-        default: throw error("there is no operation \"\(name)\"")
+        default: throw error("unknown operation \"\(name)\"")
         }
     }
 
@@ -57,13 +57,13 @@ extension LineReader {
         let revision = try counter("rev")
         let consistency = try text("consistency")
         if let revision {
-            if consistency != nil { throw error("\"rev\" and \"consistency\" exclude each other") }
+            if consistency != nil { throw error("\"rev\" and \"consistency\" are mutually exclusive") }
             return .at(revision)
         }
         switch consistency {
         case nil, "linearizable": return .linearizable
         case "stale": return .stale
-        case let other?: throw error("there is no consistency \"\(other)\"")
+        case let other?: throw error("unknown consistency \"\(other)\"")
         }
     }
 
@@ -73,10 +73,10 @@ extension LineReader {
         let end = try bytes("end")
         switch (prefix, start) {
         case (let prefix?, nil):
-            if end != nil { throw error("\"prefix\" and \"end\" exclude each other") }
+            if end != nil { throw error("\"prefix\" and \"end\" are mutually exclusive") }
             return .prefix(prefix)
         case (nil, let start?): return .range(start: start, end: end)
-        default: throw error("there must be either \"prefix\" or \"start\"")
+        default: throw error("exactly one of \"prefix\" and \"start\" is required")
         }
     }
 
@@ -90,7 +90,7 @@ extension LineReader {
         return found.first
     }
 
-    // MARK: What came of it
+    // MARK: Outcomes
 
     private mutating func outcome(
         _ action: HistoryOperation.Action
@@ -105,7 +105,7 @@ extension LineReader {
             return .ok(answer, at: revision)
         case "failed": return .failed(try text("reason") ?? "")
         case "unknown": return .unknown(try text("reason") ?? "")
-        default: throw error("there is no outcome \"\(name)\"")
+        default: throw error("unknown outcome \"\(name)\"")
         }
     }
 
@@ -180,13 +180,12 @@ extension LineReader {
         case "overflow": return .overflow
         case "conditions": return .conditions(try failedConditions())
         case "step": return try stepRefusal()
-        default: throw error("there is no refusal \"\(name)\"")
+        default: throw error("unknown rejection \"\(name)\"")
         }
     }
 }
 
 extension HistoryOperation.Action {
-    /// Whether there may be something that stands in its way.
     fileprivate var canBeRefused: Bool {
         if case .transaction = self { true } else { !isRead }
     }

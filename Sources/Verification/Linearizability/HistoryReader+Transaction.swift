@@ -2,7 +2,7 @@ import JSON
 import Primitives
 
 extension LineReader {
-    /// Transactions are not nested deeper than this, the outermost counted.
+    /// The maximum nesting depth of transactions, including the outermost.
     private static var depth: Int { 8 }
 
     mutating func transaction(depth: Int) throws(HistoryError) -> HistoryOperation.Transaction {
@@ -44,9 +44,9 @@ extension LineReader {
         case .deleteRange(let selection): step = .deleteRange(selection)
         case .increment(let key, let by): step = .increment(key, by: by)
         case .transaction(let nested, false): step = .transaction(nested)
-        default: throw error("this can not be a step of a transaction")
+        default: throw error("this operation is not allowed in a transaction")
         }
-        if limit != nil { throw error("the member \"limit\" has no place here") }
+        if limit != nil { throw error("unexpected member \"limit\"") }
         return step
     }
 
@@ -56,20 +56,20 @@ extension LineReader {
         let property = try need(text("of"), "of")
         let sign = try need(text("is"), "is")
         guard let relation = HistoryOperation.Transaction.Relation(rawValue: sign) else {
-            throw error("there is no relation \"\(sign)\"")
+            throw error("unknown relation \"\(sign)\"")
         }
         switch property {
         case "value": return .value(try key(), relation, try need(bytes("value"), "value"))
         case "count": return .count(try selection(), relation, try need(unsigned("number"), "number"))
         default:
             guard let known = HistoryOperation.Transaction.Property(rawValue: property) else {
-                throw error("a key has no \"\(property)\"")
+                throw error("unknown key property \"\(property)\"")
             }
             return .number(try key(), known, relation, try need(unsigned("number"), "number"))
         }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     mutating func transactionAnswer(
         to transaction: HistoryOperation.Transaction
@@ -113,7 +113,7 @@ extension LineReader {
         }
         let why = try need(text("why"), "why")
         guard let refusal = HistoryOperation.StepRefusal(rawValue: why) else {
-            throw error("no step is refused as \"\(why)\"")
+            throw error("unknown step rejection \"\(why)\"")
         }
         return .step(at: place, refusal)
     }

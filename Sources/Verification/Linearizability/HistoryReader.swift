@@ -1,19 +1,19 @@
 import JSON
 import Primitives
 
-/// Why a history file was refused.
+/// An error in a history file.
 public struct HistoryError: Error, Sendable, Equatable, CustomStringConvertible {
-    /// The line, counted from 1.
+    /// The line number, starting at 1.
     public let line: Int
-    /// What is wrong there.
+    /// A description of the problem.
     public let reason: String
 
-    /// As in `line 7: there is no member "key"`.
+    /// The full message, such as `line 7: missing member "key"`.
     public var description: String { "line \(line): \(reason)" }
 }
 
 extension History {
-    /// Reads the file form strictly.
+    /// Parses a history file strictly.
     public init(parsing text: [UInt8]) throws(HistoryError) {
         var lines = text.split(separator: 10, omittingEmptySubsequences: false)
         if lines.last?.isEmpty == true { lines.removeLast() }
@@ -22,7 +22,7 @@ extension History {
         }
         var header = try LineReader(first, line: 1)
         guard try header.need(header.integer("parley_history"), "parley_history") == 1 else {
-            throw HistoryError(line: 1, reason: "the form's version is not 1")
+            throw HistoryError(line: 1, reason: "the format version is not 1")
         }
         let isExclusive = try header.flag("exclusive")
         let start = try header.counter("start_revision") ?? Revision(1)
@@ -37,12 +37,13 @@ extension History {
             try line.finish()
             if !ids.insert(operation.id).inserted { throw line.error("the id \(operation.id) occurs twice") }
             if let last = operations.last, last.invoked > operation.invoked {
-                throw line.error("the operation was invoked before the one of the line above")
+                throw line.error("the operation was invoked before the one on the previous line")
             }
             if let last = returns[operation.client], last > operation.invoked {
                 throw line.error("client \(operation.client) had not returned from its last operation")
             }
-            // A client goes on after an unknown outcome; only an answer tells when it was free again.
+            // A client continues after an unknown outcome, so only a recorded return shows when it was idle
+            // again.
             if let returned = operation.returned { returns[operation.client] = returned }
             operations.append(operation)
         }
@@ -50,7 +51,7 @@ extension History {
     }
 }
 
-/// Takes the members of one line, each by its name and once.
+/// Reads the JSON members of one line by name, consuming each once.
 struct LineReader {
     let line: Int
     private var members: [JSONValue.Member]
@@ -75,24 +76,24 @@ struct LineReader {
 
     func error(_ reason: String) -> HistoryError { HistoryError(line: line, reason: reason) }
 
-    /// Demands that every member was taken.
+    /// Throws if any member was not consumed.
     func finish() throws(HistoryError) {
-        if let member = members.first { throw error("the member \"\(member.name)\" has no place here") }
+        if let member = members.first { throw error("unexpected member \"\(member.name)\"") }
     }
 
     // MARK: Members
 
-    /// Takes a member out, nil if there is none.
+    /// Removes and returns a member, or returns nil if it is missing.
     mutating func take(_ name: String) -> JSONValue? {
         guard let place = members.firstIndex(where: { $0.name == name }) else { return nil }
         return members.remove(at: place).value
     }
 
-    /// A member that stays, nil if there is none.
+    /// Returns a member without consuming it, or nil if it is missing.
     func peek(_ name: String) -> JSONValue? { members.first { $0.name == name }?.value }
 
     func need<Value>(_ value: Value?, _ name: String) throws(HistoryError) -> Value {
-        guard let value else { throw error("there is no member \"\(name)\"") }
+        guard let value else { throw error("missing member \"\(name)\"") }
         return value
     }
 
@@ -128,11 +129,11 @@ struct LineReader {
         return flag
     }
 
-    /// Bytes as text under their name or in base 64 under the name with `_b64`.
+    /// Reads bytes from the text member `name` or the base64 member `name_b64`.
     mutating func bytes(_ name: String) throws(HistoryError) -> [UInt8]? {
         let plain = try text(name)
         guard let coded = try text(name + "_b64") else { return plain.map { Array($0.utf8) } }
-        if plain != nil { throw error("both \"\(name)\" and \"\(name)_b64\" are there") }
+        if plain != nil { throw error("both \"\(name)\" and \"\(name)_b64\" are present") }
         guard let bytes = Base64.decode(Array(coded.utf8)) else {
             throw error("\"\(name)_b64\" must be padded base 64")
         }

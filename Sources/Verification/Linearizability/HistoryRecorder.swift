@@ -1,8 +1,8 @@
-/// Writes a history down while it happens.
+/// Records a history as it happens.
 ///
-/// Every event gets a time later than the one before, if need be by nanoseconds, so that the order in which
-/// the recorder was told of them is the order that the history has. Several threads share one under a lock,
-/// and tell it of an invocation before the request leaves and of a return after the answer came.
+/// Timestamps are made strictly increasing, by adding nanoseconds if necessary, so the history preserves the
+/// order of the calls. Threads share one recorder under a lock. They must record an invocation before sending
+/// the request and a return after receiving the response.
 public struct HistoryRecorder: Sendable {
     /// The number of operations so far.
     public var count: Int { operations.count }
@@ -14,7 +14,7 @@ public struct HistoryRecorder: Sendable {
     /// Starts an empty history; see ``History/isExclusive``.
     public init(isExclusive: Bool) { self.isExclusive = isExclusive }
 
-    /// Notes that a client sends a request, and answers the operation's id.
+    /// Records that a client is sending a request, and returns the operation's id.
     public mutating func invoke(
         _ action: HistoryOperation.Action, client: Int, node: String? = nil, at time: Int64
     ) -> Int {
@@ -26,16 +26,16 @@ public struct HistoryRecorder: Sendable {
         return id
     }
 
-    /// Notes what came of an operation.
+    /// Records an operation's outcome.
     public mutating func finish(_ id: Int, _ outcome: HistoryOperation.Outcome, at time: Int64) {
         operations[id].returned = tick(time)
         operations[id].outcome = outcome
     }
 
-    /// Notes another node than the one that was to be asked first.
+    /// Records that the operation went to a different node than first planned.
     public mutating func note(node: String, of id: Int) { operations[id].node = node }
 
-    /// What was written down. Operations that have not returned are of unknown outcome.
+    /// The history so far. Operations that have not returned have an unknown outcome.
     public var history: History { History(operations, isExclusive: isExclusive) }
 
     private mutating func tick(_ time: Int64) -> Int64 {

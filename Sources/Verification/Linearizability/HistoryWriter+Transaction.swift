@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-// The form is described in Format.md.
+// The format is described in Format.md.
 
 extension HistoryOperation.Transaction {
     func encode(into writer: inout JSONWriter) {
@@ -31,7 +31,7 @@ extension HistoryOperation.Transaction {
 }
 
 extension HistoryOperation.Transaction.Step {
-    /// The operation that is like it, whose form it has.
+    /// The equivalent standalone operation, whose encoding the step shares.
     var action: HistoryOperation.Action {
         switch self {
         case .put(let key, let value): .put(key, value: value)

@@ -1,10 +1,10 @@
 import JSON
 import Primitives
 
-// The form is described in Format.md.
+// The format is described in Format.md.
 
 extension History {
-    /// The file form: JSON lines.
+    /// Encodes the history as JSON lines.
     public func encode() -> [UInt8] {
         var writer = JSONWriter(capacity: 200 * operations.count + 100)
         writer.beginObject()
@@ -51,7 +51,7 @@ extension HistoryOperation {
 }
 
 extension HistoryOperation.Action {
-    /// The name of the operation in the file and for people.
+    /// The operation's name in history files and reports.
     var name: String {
         switch self {
         case .get: "get"

@@ -1,26 +1,27 @@
 import Primitives
 
 extension HistoryOperation {
-    /// Reads and writes that happen together. Conditions on the state before choose which of them; all writes
-    /// carry one revision, and a read sees what the steps before it have written.
+    /// An atomic group of reads and writes. Conditions on the prior state select the branch. All writes share
+    /// one revision, and a read sees the writes of earlier steps.
     ///
-    /// No two steps that may both be carried out write the same key: a store refuses that without looking.
+    /// No two steps that could both run may write the same key; a store rejects such a transaction up front.
     public struct Transaction: Sendable, Equatable {
-        /// What must hold, all of it, for `then` to be done.
+        /// The conditions that must all hold for `then` to run.
         public var conditions: [Condition]
-        /// What is done then.
+        /// The steps to run if the conditions hold.
         public var then: [Step]
-        /// What is done else. Nil: it is refused then; a nested one does nothing.
+        /// The steps to run if a condition fails. If nil, the transaction is rejected, or does nothing if it
+        /// is nested.
         public var otherwise: [Step]?
 
-        /// Makes a transaction.
+        /// Creates a transaction.
         public init(conditions: [Condition] = [], then: [Step], otherwise: [Step]? = nil) {
             self.conditions = conditions
             self.then = then
             self.otherwise = otherwise
         }
 
-        /// How what is there compares with what is given. The raw values are those of the file form.
+        /// A comparison between an actual and an expected value. The raw values appear in history files.
         public enum Relation: String, Sendable, CaseIterable {
             case equal = "="
             case notEqual = "!="
@@ -29,10 +30,10 @@ extension HistoryOperation {
             case greater = ">"
             case atLeast = ">="
 
-            /// Whether it can be told without an order.
+            /// Whether the relation is `=` or `!=`.
             var isEquality: Bool { self == .equal || self == .notEqual }
 
-            /// Whether it holds.
+            /// Returns whether the relation holds between two numbers.
             public func holds(_ found: UInt64, _ given: UInt64) -> Bool {
                 switch self {
                 case .equal: found == given
@@ -44,62 +45,62 @@ extension HistoryOperation {
                 }
             }
 
-            /// Whether it holds in the order of bytes.
+            /// Returns whether the relation holds in lexicographic byte order.
             public func holds(_ found: [UInt8], _ given: [UInt8]) -> Bool {
                 if found == given { return holds(0, 0) }
                 return found.lexicographicallyPrecedes(given) ? holds(0, 1) : holds(1, 0)
             }
         }
 
-        /// A number of a key; 0 if it does not exist.
+        /// A numeric property of a key. It is 0 if the key does not exist.
         public enum Property: String, Sendable, CaseIterable {
-            /// The revision of its last write.
+            /// The revision of the key's last write.
             case revision
-            /// The revision that made it.
+            /// The revision that created the key.
             case createRevision = "create_revision"
-            /// How many times it was written since it was made.
+            /// The number of writes since the key was created.
             case version
         }
 
-        /// Something that holds or not. No comparison of the value of an absent key holds.
+        /// A condition. Every value comparison on an absent key fails.
         public enum Condition: Sendable, Equatable {
-            /// A key's value compares like this.
+            /// Compares a key's value.
             case value([UInt8], Relation, [UInt8])
-            /// A number of a key does.
+            /// Compares a numeric property of a key.
             case number([UInt8], Property, Relation, UInt64)
-            /// How many keys there are of a selection does.
+            /// Compares the number of keys in a selection.
             case count(KeySelection, Relation, UInt64)
         }
 
-        /// Something that is done.
+        /// One operation in a transaction.
         public indirect enum Step: Sendable, Equatable {
             /// Writes a value.
             case put([UInt8], value: [UInt8])
-            /// Deletes a key, if it is there.
+            /// Deletes a key if it exists.
             case delete([UInt8])
             /// Deletes all keys of a selection.
             case deleteRange(KeySelection)
-            /// Adds to a value that is decimal text; an absent key counts as 0.
+            /// Adds to a value stored as decimal text. An absent key counts as 0.
             case increment([UInt8], by: Int64)
             /// Reads a key.
             case get([UInt8])
             /// Reads the first keys of a selection.
             case list(KeySelection, limit: Int)
-            /// Does what the conditions of another transaction choose.
+            /// Runs a nested transaction.
             case transaction(Transaction)
         }
 
-        /// The steps of a branch; none if there is none.
+        /// Returns the steps of the selected branch, or none if the branch is missing.
         func branch(_ succeeded: Bool) -> [Step] { succeeded ? then : otherwise ?? [] }
 
-        /// All steps of all branches that are no transactions.
+        /// The steps of all branches, with nested transactions flattened.
         var allSteps: [Step] {
             (then + (otherwise ?? [])).flatMap { step -> [Step] in
                 if case .transaction(let nested) = step { nested.allSteps } else { [step] }
             }
         }
 
-        /// All conditions, nested ones too.
+        /// All conditions, including nested ones.
         var allConditions: [Condition] {
             conditions
                 + (then + (otherwise ?? [])).flatMap { step -> [Condition] in
@@ -107,7 +108,6 @@ extension HistoryOperation {
                 }
         }
 
-        /// Whether no step writes.
         var isReadOnly: Bool {
             allSteps.allSatisfy { step in
                 switch step {
@@ -117,7 +117,7 @@ extension HistoryOperation {
             }
         }
 
-        /// The keys that it names.
+        /// The keys named in conditions and steps.
         var namedKeys: [[UInt8]] {
             let conditions = allConditions.compactMap { condition -> [UInt8]? in
                 switch condition {
@@ -134,7 +134,7 @@ extension HistoryOperation {
                 }
         }
 
-        /// The selections that it names.
+        /// The key selections in conditions and steps.
         var selections: [KeySelection] {
             let counted = allConditions.compactMap { condition -> KeySelection? in
                 if case .count(let selection, _, _) = condition { selection } else { nil }
@@ -149,30 +149,30 @@ extension HistoryOperation {
         }
     }
 
-    /// What a transaction did.
+    /// The result of a transaction.
     public struct TransactionAnswer: Sendable, Equatable {
         /// Whether all conditions held.
         public var succeeded: Bool
-        /// The answers of the chosen steps, in their order.
+        /// The results of the selected steps, in order.
         public var results: [Answer]
-        /// The conditions that did not hold; empty if they were not told.
+        /// The failed conditions. Empty if they were not reported.
         public var failed: [FailedCondition]
 
-        /// Makes an answer.
+        /// Creates a response.
         public init(succeeded: Bool, results: [Answer], failed: [FailedCondition] = []) {
             self.succeeded = succeeded
             self.results = results
             self.failed = failed
         }
 
-        /// The answers of all steps that are no transactions.
+        /// The results of all steps, with nested transactions flattened.
         var allResults: [Answer] {
             results.flatMap { result -> [Answer] in
                 if case .transaction(let nested, _) = result { nested.allResults } else { [result] }
             }
         }
 
-        /// All conditions that did not hold, nested ones too.
+        /// All failed conditions, including nested ones.
         var allFailed: [FailedCondition] {
             failed
                 + results.flatMap { result -> [FailedCondition] in
@@ -181,16 +181,16 @@ extension HistoryOperation {
         }
     }
 
-    /// A condition that did not hold. What is nil was not told.
+    /// A failed condition. Nil fields were not reported.
     public struct FailedCondition: Sendable, Equatable {
-        /// Its place among those of its transaction.
+        /// The condition's index in its transaction.
         public var index: Int
         /// The number or the count that was found.
         public var found: UInt64?
         /// The revision of the key's last write, 0 if it was absent.
         public var revision: UInt64?
 
-        /// Makes the description.
+        /// Creates a failed condition.
         public init(index: Int, found: UInt64? = nil, revision: UInt64? = nil) {
             self.index = index
             self.found = found
@@ -198,25 +198,26 @@ extension HistoryOperation {
         }
     }
 
-    /// Why a step of a transaction could not be done. The raw values are those of the file form.
+    /// The reason that a transaction step failed. The raw values appear in history files.
     public enum StepRefusal: String, Sendable {
-        /// The value to increment is no number.
+        /// The value to increment is not an integer.
         case notAnInteger = "not_an_integer"
-        /// The sum would be too large.
+        /// The sum would overflow.
         case overflow
     }
 }
 
 extension HistoryOperation.Transaction {
-    /// Why an answer can not be one to this; nil if it can. This is about its form alone.
+    /// Returns the reason that a response is structurally invalid for this transaction, or nil if it is
+    /// well-formed.
     func malformation(of answer: HistoryOperation.TransactionAnswer, isOutermost: Bool = true) -> String? {
         if let failed = answer.failed.first(where: { !conditions.indices.contains($0.index) }) {
-            return "it tells of condition \(failed.index), which there is not"
+            return "it reports condition \(failed.index), which does not exist"
         }
         if answer.succeeded, !answer.failed.isEmpty { return "it succeeded although a condition failed" }
         if !answer.succeeded, conditions.isEmpty { return "it failed without a condition" }
         if isOutermost, !answer.succeeded, otherwise == nil {
-            return "it did something although a condition failed"
+            return "it was applied although a condition failed"
         }
         let steps = branch(answer.succeeded)
         if steps.count != answer.results.count {
@@ -226,14 +227,14 @@ extension HistoryOperation.Transaction {
             switch (step, result) {
             case (.put, .written), (.increment, .incremented), (.get, .absent), (.get, .found): continue
             case (.delete, .deleted(let count, _)):
-                if !(0...1).contains(count) { return "it says that \(count) keys were deleted" }
-            case (.deleteRange, .deleted(let count, _)): if count < 0 { return "the count is below zero" }
+                if !(0...1).contains(count) { return "it reports that \(count) keys were deleted" }
+            case (.deleteRange, .deleted(let count, _)): if count < 0 { return "the count is negative" }
             case (.list(let selection, let limit), .items(let items)):
                 if items.count > limit { return "it lists more than \(limit) keys" }
                 if let reason = HistoryOperation.malformation(of: items, in: selection) { return reason }
             case (.transaction(let nested), .transaction(let answer, _)):
                 if let reason = nested.malformation(of: answer, isOutermost: false) { return reason }
-            default: return "a result is of another kind than its step"
+            default: return "a result's type does not match its step"
             }
         }
         return nil
@@ -244,6 +245,6 @@ extension HistoryOperation.TransactionAnswer {
     /// Whether a step changed anything.
     var hasChanged: Bool { allResults.contains { $0.hasChanged } }
 
-    /// The revisions that its writes tell as their own.
+    /// The revisions that the transaction's writes report.
     var writtenRevisions: [Revision] { allResults.compactMap(\.writtenRevision) }
 }

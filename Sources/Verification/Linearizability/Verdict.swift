@@ -1,28 +1,28 @@
-/// What a checker says of a history.
+/// A checker's verdict on a history.
 public enum Verdict: Sendable, Equatable {
-    /// There is an order that explains every answer.
+    /// Some order explains every response.
     case linearizable
-    /// There is none.
+    /// No order explains every response.
     case violation(Counterexample)
-    /// The checker cannot tell.
+    /// The checker could not decide.
     case undecided(Doubt)
 
     /// Whether it is a violation.
     public var isViolation: Bool { if case .violation = self { true } else { false } }
-    /// What was found against the history, if it is a violation.
+    /// The counterexample, if the verdict is a violation.
     public var counterexample: Counterexample? {
         if case .violation(let example) = self { example } else { nil }
     }
 }
 
-/// Why a checker cannot tell.
+/// The reason that a checker could not decide.
 public enum Doubt: Sendable, Equatable, CustomStringConvertible {
     /// The search took too many steps.
     case budget(String)
-    /// Some write does not tell its revision.
+    /// A write does not report its revision.
     case noRevisions(String)
 
-    /// One line for a person.
+    /// A one-line explanation.
     public var description: String {
         switch self {
         case .budget(let text), .noRevisions(let text): text
@@ -30,69 +30,69 @@ public enum Doubt: Sendable, Equatable, CustomStringConvertible {
     }
 }
 
-/// Evidence against a history, as short as it could be made.
+/// Evidence that a history is not linearizable, shrunk as far as possible.
 public struct Counterexample: Sendable, Equatable {
-    /// What a history can be found to be.
+    /// The kinds of violation.
     public enum Kind: String, Sendable {
-        /// An answer that no order of the operations explains.
+        /// A response that no order of the operations explains.
         case answer
-        /// The revisions contradict the order in time.
+        /// The revisions contradict real-time order.
         case order
-        /// Two writes have one revision.
+        /// Two writes have the same revision.
         case duplicateRevision = "duplicate revision"
-        /// A revision that none of the operations can have made.
+        /// A revision that no operation could have created.
         case gap
-        /// An answer whose form is wrong.
+        /// A structurally invalid response.
         case malformedAnswer = "malformed answer"
-        /// A write that was labelled as not applied, and was.
+        /// A write was applied although it was reported as not applied.
         case label
     }
 
     package var kind: Kind
-    /// One sentence for a person.
+    /// A one-sentence explanation.
     public var reason: String
-    /// The id of the operation whose answer or label cannot be, if there is one.
+    /// The id of the offending operation, if there is one.
     public var culprit: Int?
-    /// The shortest sub-history found that is wrong by itself, in the order of invocation.
+    /// The shortest failing sub-history found, in invocation order.
     public var operations: [HistoryOperation]
-    /// Whether none of these operations can be left out. If not, the limit of the work on the evidence was
-    /// reached.
+    /// Whether every operation is necessary. False if the shrinking budget ran out.
     public var isMinimal = true
-    /// What the culprit could have answered instead.
+    /// The responses that would have been valid for the offending operation.
     public var alternatives: [String]
-    /// How many operations were looked at.
+    /// The number of operations checked.
     public var considered: Int
 }
 
-/// What both checkers say of a history.
+/// The verdicts of both checkers on a history.
 public struct Judgement: Sendable, Equatable {
-    /// How the two verdicts fit together.
+    /// The relationship between the two verdicts.
     public enum Agreement: Sendable, Equatable {
-        /// They are the same.
+        /// The verdicts are the same.
         case agreed
-        /// Only one of them could tell.
+        /// Only one checker reached a verdict.
         case oneUndecided
-        /// The values have an explanation, but not in the order that the revisions tell: the store is wrong
-        /// about its revisions, or spread the changes of one operation over several.
+        /// The values are linearizable, but not in revision order: the store reported wrong revisions or
+        /// split one operation across several.
         case revisionsAlone
-        /// The search convicts what the replay has explained: one of the checkers is wrong.
+        /// The search found a violation in a history that the replay accepted, so one of the checkers has a
+        /// bug.
         case contradiction
     }
 
-    /// The replay in the order of revisions.
+    /// The verdict of the replay in revision order.
     public var revisions: Verdict
-    /// The search that does not believe revisions.
+    /// The verdict of the search that ignores revision order.
     public var search: Verdict
-    /// How they fit together.
+    /// Whether the two verdicts agree.
     public var agreement: Agreement
 
-    /// What is said of a history by looking at all there is at once, if some write does not tell its
-    /// revision, so that the replay could not tell, and the search found nothing wrong.
+    /// The verdict of a check of all keys together. Set only if a write reports no revision, so that the
+    /// replay was undecided, and the search found no violation.
     public internal(set) var remainder: Verdict?
 
-    /// What the pair says. A violation if either found one. Linearizable if one order of all operations on
-    /// all keys was found that explains every answer, every revision and every read of the past. Undecided
-    /// only if the budget ended before.
+    /// The combined verdict. It is a violation if either checker found one, and linearizable if one order of
+    /// all operations on all keys explains every response, revision, and stale or historical read. It is
+    /// undecided only if the budget ran out.
     public var verdict: Verdict {
         if revisions.isViolation { return revisions }
         if search.isViolation { return search }

@@ -2,13 +2,13 @@ import ArgumentParser
 import CLISupport
 import Primitives
 
-/// The laboratory: what tries Parley instead of running it.
+/// The root command of the verification tools.
 struct Laboratory: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "parley-lab",
         abstract:
-            "Tries Parley: simulated clusters, every order of events, judges and drills of live clusters.",
-        discussion: "Each command can also be given to parley, which hands over to this program.",
+            "Verifies Parley with simulation, model checking, linearizability checks and fault drills.",
+        discussion: "Each command is also available through parley, which runs this program.",
         version: parleyVersion,
         subcommands: [
             SimulateCommand.self, ExploreCommand.self, CheckCommand.self, DrillCommand.self,

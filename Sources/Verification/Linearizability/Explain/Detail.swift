@@ -1,16 +1,15 @@
-/// How much of what was told is looked at when evidence is made short. Less is judged faster, and what is
-/// wrong by less is wrong by all.
+/// The parts of responses that are checked while shrinking a counterexample. Less detail is faster to check,
+/// and a violation found with less detail is also a violation with full detail.
 enum Detail {
-    /// Values alone.
+    /// Values only.
     case values
-    /// Values and the revisions of writes, but no versions and no revisions of creation.
+    /// Values and write revisions, but not versions or creation revisions.
     case revisions
-    /// Everything.
     case all
 }
 
 extension HistoryOperation {
-    /// The operation with less told; nil if nothing is left that says anything.
+    /// Returns the operation reduced to `detail`, or nil if no constraint remains.
     func weakened(to detail: Detail) -> HistoryOperation? {
         if detail == .all { return self }
         var weaker = self

@@ -1,18 +1,17 @@
 import Primitives
 
-/// How many steps the check of a smaller history may take.
+/// The step budget for checking one candidate history.
 let trialBudget = 100_000
 
-/// Turns what a checker found into evidence: the fewest operations that cannot be, which of them is to blame,
-/// and what it could have said instead.
+/// Turns a checker's finding into a counterexample: a minimal set of inconsistent operations, the offending
+/// operation, and the responses that would have been valid.
 ///
-/// A smaller history must be wrong because the whole one is, and not because something is missing. So nothing
-/// is just left out but what only looks: a read that is not asked for an explanation is one condition less. A
-/// write that is put aside becomes one of unknown outcome: it may still have happened, now or later, or
-/// never. If a history without some of its reads, and with some of its writes in doubt, has no explanation,
-/// then the whole has none; and then the operations that were not put aside have none by themselves.
+/// A smaller history must fail for the same reason as the full one, not because an operation is missing. So
+/// only reads are removed outright, which just drops a constraint. A discarded write becomes a write with an
+/// unknown outcome: it may take effect at any later time, or never. If the relaxed history is not
+/// linearizable, neither is the full history, and the remaining operations are inconsistent by themselves.
 struct Explainer {
-    /// Judges a smaller history by what concerns these keys.
+    /// Checks a candidate history, restricted to the given keys.
     typealias Check = (History, Set<[UInt8]>?) -> CheckResult
 
     private let history: History
@@ -20,10 +19,10 @@ struct Explainer {
     private let check: Check
     private let keys: Set<[UInt8]>
     private let allowance: Allowance
-    /// How much is looked at, in the order in which it is tried.
+    /// The levels of detail to try, in order.
     private let details: [Detail]
 
-    /// `limit` is how many operations may be looked at, summed over all smaller histories.
+    /// `limit` is the number of operations that may be checked, summed over all candidate histories.
     init(
         _ history: History, _ finding: Finding, limit: Int, details: [Detail], check: @escaping Check
     ) {
@@ -57,7 +56,7 @@ struct Explainer {
         }
         example.operations = reduction.kept
         example.isMinimal = reduction.isMinimal
-        // What explains the evidence is worth as much again.
+        // Explaining the counterexample gets a separate, smaller budget.
         allowance.renew(5)
         example.culprit = culprit(reduction.candidate) ?? finding.culprit
         if let culprit = example.operations.first(where: { $0.id == example.culprit }) {
@@ -68,7 +67,7 @@ struct Explainer {
         return example
     }
 
-    /// Whether a smaller history is wrong in the same way; nil if that is not found out.
+    /// Returns whether a candidate history has the same kind of violation, or nil if that is undecided.
     private func isWrong(_ operations: [HistoryOperation], _ detail: Detail = .all) -> Bool? {
         let operations = detail == .all ? operations : operations.compactMap { $0.weakened(to: detail) }
         guard allowance.allows(operations.count) else { return nil }
@@ -89,14 +88,14 @@ struct Explainer {
     }
 
     private func reason(_ culprit: HistoryOperation, _ count: Int) -> String {
-        let rest = count == 1 ? "by itself" : "together with the other\(count > 2 ? "s" : "")"
-        return "operation \(culprit.id) (\(culprit.question)) was answered \(culprit.told), which \(rest) "
-            + "no order of the operations explains"
+        let rest = count == 1 ? "this operation" : "it and the other operation\(count > 2 ? "s" : "")"
+        return "operation \(culprit.id) (\(culprit.question)) returned \(culprit.told), which no ordering "
+            + "of \(rest) explains"
     }
 
-    // MARK: Labels
+    // MARK: Mislabeled writes
 
-    /// Says so if writes that were labelled as not applied would explain everything.
+    /// Blames a write that was reported as not applied, if applying it would explain the history.
     private func blameLabel(_ example: inout Counterexample, reduced: [HistoryOperation]?) {
         var liars: [HistoryOperation] = []
         for failed in history.operations where failed.isFailedWrite && liars.count < 5 {
@@ -109,12 +108,12 @@ struct Explainer {
         guard let first = liars.first else { return }
         example.kind = .label
         example.reason =
-            "operation \(first.id) (\(first.question)) was labelled as not applied, but without it "
-            + (example.culprit.map { "what operation \($0) was told" } ?? "what was seen")
+            "operation \(first.id) (\(first.question)) was reported as not applied, but without it "
+            + (example.culprit.map { "the response to operation \($0)" } ?? "the observed state")
             + " has no explanation"
         if liars.count > 1 {
             let others = liars.dropFirst().map { "\($0.id)" }.joined(separator: ", ")
-            example.reason += "; so would be operation \(others) in its place"
+            example.reason += "; operation \(others) could also be the cause"
         }
         example.culprit = first.id
         example.operations = (example.operations + [first]).sorted {
@@ -122,7 +121,7 @@ struct Explainer {
         }
     }
 
-    // MARK: What it could have been
+    // MARK: Valid alternatives
 
     private func alternatives(
         for culprit: HistoryOperation, in operations: [HistoryOperation]
@@ -144,7 +143,7 @@ struct Explainer {
         return found
     }
 
-    /// Answers to try, with how to call them.
+    /// Returns alternative responses to try, with their descriptions.
     private func candidates(
         for culprit: HistoryOperation, in operations: [HistoryOperation]
     ) -> [(String, HistoryOperation.Answer)] {
@@ -161,7 +160,7 @@ struct Explainer {
         case .put, .delete:
             guard case .ok(let answer, _) = culprit.outcome else { return [] }
             if case .refused = answer { return [("done", culprit.action.plainSuccess)] }
-            return [("a refusal", .refused(.condition(.untold)))]
+            return [("a rejection", .refused(.condition(.untold)))]
         case .list, .deleteRange, .increment, .batch, .transaction: return []
         }
     }
@@ -174,7 +173,7 @@ extension HistoryOperation.Action {
 }
 
 extension HistoryOperation {
-    /// The values that it may have given to a key.
+    /// Returns the values that this operation may have written to `key`.
     fileprivate func values(of key: [UInt8]) -> [[UInt8]] {
         switch (action, outcome) {
         case (.put(key, let value, _), _): return [value]

@@ -1,5 +1,5 @@
-/// How much may still be done for the evidence. It counts operations, not time, so that the evidence is the
-/// same on every machine.
+/// The remaining budget for shrinking a counterexample. It counts operations rather than time, so the result
+/// is the same on every machine.
 final class Allowance {
     private let limit: Int
     private var operations: Int
@@ -10,44 +10,43 @@ final class Allowance {
         operations = limit
     }
 
-    /// Whether nothing more may be done.
     var isOver: Bool { operations <= 0 || failures <= 0 }
 
-    /// Whether a history of this many operations may be judged; counts it if so.
+    /// Charges the budget for a history of `count` operations. Returns false if the budget is exhausted.
     func allows(_ count: Int) -> Bool {
         if isOver { return false }
         operations -= count + 1
         return true
     }
 
-    /// Counts a history that could not be decided, which costs most.
+    /// Records an undecided check, which is the most expensive kind.
     func noteFailure() { failures -= 1 }
 
-    /// Begins anew with a part.
+    /// Resets the budget to its original size divided by `divisor`.
     func renew(_ divisor: Int) {
         operations = limit / divisor
         failures = 10 / divisor
     }
 }
 
-/// Makes a history that stays wrong as short as it can be; see `Explainer` for what it means to put an
-/// operation aside. The more is put aside the less can be wrong.
+/// Shrinks a failing history while keeping it failing. See `Explainer` for what discarding an operation
+/// means. Discarding operations can only remove violations.
 ///
-/// It grows the evidence from the operation to blame, by what has to do with it first: small candidates are
-/// judged fastest. If that comes to nothing it cuts the whole down (delta debugging, Zeller and Hildebrandt,
-/// 2002). At the end it tries each operation that is left.
+/// It first grows a counterexample from the offending operation, adding related operations first, because
+/// small candidates are fastest to check. If that fails, it shrinks the full history by delta debugging
+/// (Zeller and Hildebrandt, 2002). Finally it tries to discard each remaining operation.
 struct Reduction {
     private let operations: [HistoryOperation]
     private var isKept: [Bool]
     private var isWrong: ([HistoryOperation]) -> Bool? = { _ in nil }
     private let allowance: Allowance
-    /// Whether anything was put aside.
+    /// Whether any operation was discarded.
     private(set) var isReduced = false
-    /// Whether nothing more can be put aside.
+    /// Whether no further operation can be discarded.
     private(set) var isMinimal = false
-    /// Whether the whole can be judged with the allowance.
+    /// Whether the full history can be checked within the budget.
     private var isEasy = false
-    /// Whether a trial of the present round could not be decided.
+    /// Whether a check in the current round was undecided.
     private var hasDoubt = false
 
     init(_ operations: [HistoryOperation], _ allowance: Allowance) {
@@ -56,16 +55,16 @@ struct Reduction {
         isKept = [Bool](repeating: true, count: operations.count)
     }
 
-    /// The operations that were not put aside.
+    /// The operations that were not discarded.
     var kept: [HistoryOperation] {
         operations.indices.filter { isKept[$0] && operations[$0].isAnswered }.map { operations[$0] }
     }
 
-    /// The smaller history: what is kept, and what was put aside in the form in which it still counts.
+    /// The current history: the kept operations, plus discarded writes with unknown outcomes.
     var candidate: [HistoryOperation] { candidate(isKept) }
 
-    /// Puts aside what returned after the history was wrong, if that can be told by everything that was told.
-    /// Answers where to begin then: the operation that seems to be to blame, by its id before.
+    /// Discards the operations that returned after the violation, if a check at full detail can locate it.
+    /// Returns the index of the likely offending operation, falling back to the one with id `culprit`.
     mutating func locate(
         _ culprit: Int?, isWrong: @escaping ([HistoryOperation]) -> Bool?
     ) -> Int? {
@@ -73,20 +72,20 @@ struct Reduction {
         guard isWrong(candidate) == true else { return answered().first { operations[$0].id == culprit } }
         isEasy = true
         cutEnd()
-        // Without the last to return nothing is wrong yet: it is part of all evidence up to here.
+        // The history is valid without the last operation to return, so every counterexample includes it.
         return answered().max { a, b in
             (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
         }
     }
 
-    /// Puts aside whatever can be, beginning with the operation at a place. `isWrong` answers nil if it
-    /// cannot tell, and does not try once the allowance is used up.
+    /// Discards as many operations as possible, starting from the one at index `first`. `isWrong` returns nil
+    /// if it is undecided or the budget is exhausted.
     mutating func run(
         from first: Int, isLast: Bool, isWrong: @escaping ([HistoryOperation]) -> Bool?
     ) {
         self.isWrong = isWrong
         if !grow(from: first) {
-            // Without growth the whole must be cut down, which costs most.
+            // Growing failed, so shrink the full history, which is the most expensive option.
             guard isEasy, isLast else { return }
             cutStart()
         }
@@ -102,7 +101,7 @@ struct Reduction {
         }
     }
 
-    /// Puts aside what can be by everything that was told, where less was looked at before.
+    /// Discards further operations at full detail, after a run with less detail.
     mutating func finish(isWrong: @escaping ([HistoryOperation]) -> Bool?) {
         self.isWrong = isWrong
         guard isMinimal else { return }
@@ -110,8 +109,8 @@ struct Reduction {
         isMinimal = !allowance.isOver && !hasDoubt
     }
 
-    /// Finds few operations that are wrong together: as many of the most relevant ones as are needed, of
-    /// which the last is needed for certain, and so on with the others.
+    /// Finds a small failing set. It takes the shortest failing prefix of the most relevant operations, whose
+    /// last element must be necessary, and repeats with the rest of that prefix.
     private mutating func grow(from culprit: Int) -> Bool {
         var others = relevant(to: culprit)
         var core = [culprit]
@@ -143,7 +142,7 @@ struct Reduction {
         isWrong(candidate(keeping: core + more)) == true
     }
 
-    /// All other operations that are kept: those of the same value first, then by distance in time.
+    /// Returns the other kept operations: those that share a value first, then by distance in time.
     private func relevant(to culprit: Int) -> [Int] {
         let values = Set(operations[culprit].values)
         func rank(_ index: Int) -> (Int, UInt64, Int) {
@@ -163,19 +162,19 @@ struct Reduction {
 
     private func candidate(keeping indices: [Int]) -> [HistoryOperation] { candidate(flags(indices)) }
 
-    /// Looks for the earliest return up to which the history is wrong: later ones do not matter.
+    /// Discards everything after the earliest return at which the history already fails.
     private mutating func cutEnd() {
         let order = answered().sorted { (operations[$0].returned ?? 0) < (operations[$1].returned ?? 0) }
         cut(order.reversed())
     }
 
-    /// Looks for the latest invocation from which on the history is wrong: what was before does not matter.
+    /// Discards everything before the latest invocation from which the history still fails.
     private mutating func cutStart() {
         cut(answered().sorted { operations[$0].invoked < operations[$1].invoked })
     }
 
-    /// Puts aside the longest beginning of a list with which the history stays wrong. The more is put aside
-    /// the less can be wrong, so that the length can be halved for.
+    /// Discards the longest prefix of `order` that leaves the history failing. Discarding can only remove
+    /// violations, so binary search finds the length.
     private mutating func cut(_ order: [Int]) {
         var low = 0
         var high = order.count
@@ -204,7 +203,7 @@ struct Reduction {
         operations.indices.filter { isKept[$0] && operations[$0].isAnswered }
     }
 
-    /// What is kept without a chunk if the history stays wrong.
+    /// Returns the keep flags with `chunk` discarded, if the history still fails.
     private mutating func attempt(without chunk: ArraySlice<Int>) -> [Bool]? {
         var smaller = isKept
         for index in chunk { smaller[index] = false }
@@ -220,7 +219,7 @@ struct Reduction {
         for (index, operation) in operations.enumerated() where isKept[index] && operation.isAnswered {
             end = max(end, operation.returned ?? .max)
         }
-        // What was invoked after the end of all that is kept explains nothing of it.
+        // An operation invoked after all kept operations returned cannot explain any of them.
         return operations.enumerated().compactMap { index, operation in
             if isKept[index], operation.isAnswered { return operation }
             guard operation.isOpenWrite || operation.hasChanged, operation.invoked <= end else { return nil }
@@ -232,7 +231,7 @@ struct Reduction {
 }
 
 extension HistoryOperation {
-    /// The values that it wrote or saw.
+    /// The values that the operation wrote or observed.
     fileprivate var values: [[UInt8]] {
         var values: [[UInt8]] = []
         switch action {
@@ -248,7 +247,7 @@ extension HistoryOperation {
 }
 
 extension HistoryOperation.Answer {
-    /// The values that it tells.
+    /// The values in the response.
     fileprivate var values: [[UInt8]] {
         switch self {
         case .found(let sighting): sighting.value.map { [$0] } ?? []

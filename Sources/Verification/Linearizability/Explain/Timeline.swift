@@ -1,10 +1,10 @@
-// A counterexample as a person reads it: a lane for each client, time downwards.
+// Renders a counterexample as a timeline, with one column per client and time running downwards.
 
 extension Counterexample {
-    /// The whole evidence as text of several lines.
+    /// The counterexample as multi-line text.
     ///
-    ///     violation (answer): operation 7 (get a) was answered "x", which … no order of the operations
-    ///     explains it could have been answered: "y"
+    ///     violation (answer): operation 7 (get a) returned "x", which … no order explains
+    ///     valid responses: "y"
     ///
     ///     time/ms  client 0           client 1
     ///       0.000  7 get a @n1
@@ -13,18 +13,18 @@ extension Counterexample {
     public var text: String {
         var lines = ["violation (\(kind.rawValue)): \(reason)"]
         if !alternatives.isEmpty {
-            lines.append("it could have been answered: " + alternatives.joined(separator: " or "))
+            lines.append("valid responses: " + alternatives.joined(separator: " or "))
         }
         lines.append("")
         lines += Timeline(operations, culprit: culprit).lines
         lines.append("")
         lines.append("\(operations.count) of \(considered) operations; the others do not explain it either")
-        if !isMinimal { lines.append("not minimal: the limit of the work on the evidence was reached") }
+        if !isMinimal { lines.append("not minimal: the shrinking budget ran out") }
         return lines.joined(separator: "\n") + "\n"
     }
 }
 
-/// Lanes of clients with what happens in each.
+/// A table of events with one lane per client.
 private struct Timeline {
     private struct Event {
         var time: Int64
@@ -35,7 +35,7 @@ private struct Timeline {
 
     let lines: [String]
 
-    /// How many columns all lanes have together.
+    /// The total width of all lanes, in characters.
     private static let width = 150
 
     init(_ operations: [HistoryOperation], culprit: Int?) {
@@ -48,7 +48,7 @@ private struct Timeline {
                 Event(
                     time: operation.invoked, lane: lane, text: "\(operation.id) \(operation.question)\(node)",
                     isReturn: false))
-            let mark = operation.id == culprit ? "  <== cannot be" : ""
+            let mark = operation.id == culprit ? "  <== violation" : ""
             events.append(
                 Event(
                     time: operation.returned ?? .max, lane: lane, text: "└ \(operation.told)\(mark)",
@@ -83,7 +83,7 @@ private struct Timeline {
         return lines
     }
 
-    /// A text in pieces that fit a lane.
+    /// Wraps text to the width of a lane.
     private static func pieces(_ text: String, limit: Int) -> [String] {
         var pieces: [String] = []
         var piece = ""

@@ -1,9 +1,9 @@
-// Operations and bytes in words, for people.
+// Human-readable descriptions of operations and bytes.
 
-/// Bytes as text between double quotes, long ones shortened; what is not printable text is escaped.
+/// Returns `readable(bytes)` in double quotes.
 func quoted(_ bytes: [UInt8], limit: Int = 24) -> String { "\"" + readable(bytes, limit: limit) + "\"" }
 
-/// Bytes as text, long ones shortened; what is not printable text is escaped.
+/// Returns bytes as text, truncating long input and escaping unprintable characters.
 func readable(_ bytes: [UInt8], limit: Int = 40) -> String {
     var text = ""
     if let string = String(validating: bytes, as: UTF8.self) {
@@ -27,7 +27,7 @@ func readable(_ bytes: [UInt8], limit: Int = 40) -> String {
 }
 
 extension HistoryOperation {
-    /// What was asked, as in `put a = "1" if at revision 5`.
+    /// A description of the request, such as `put a = "1" if at revision 5`.
     public var question: String {
         switch action {
         case .get(let key, let freshness): "get \(readable(key))\(freshness.words)"
@@ -41,11 +41,11 @@ extension HistoryOperation {
         case .batch(let puts, let createOnly):
             (createOnly ? "create " : "put ")
                 + puts.map { "\(readable($0.key)) = \(quoted($0.value))" }.joined(separator: ", ")
-        case .transaction(let transaction, let isDry): (isDry ? "what if: " : "") + transaction.words
+        case .transaction(let transaction, let isDry): (isDry ? "dry run: " : "") + transaction.words
         }
     }
 
-    /// What came of it, as in `"1" (revision 5, version 2)`.
+    /// A description of the outcome, such as `"1" (revision 5, version 2)`.
     public var told: String {
         switch outcome {
         case .ok(let answer, let revision):
@@ -107,18 +107,19 @@ extension HistoryOperation.Answer {
                 case .written(let revision): "done" + details([revision.map { "revision \($0)" }])
                 }
             }.joined(separator: "; ")
-        case .refused(.condition(.untold)): return "refused: the condition does not hold"
-        case .refused(.condition(.absent)): return "refused: it does not exist"
-        case .refused(.condition(.revision(let revision))): return "refused: it is at revision \(revision)"
-        case .refused(.notFound): return "refused: there is no such key"
-        case .refused(.notAnInteger): return "refused: it is no number"
-        case .refused(.overflow): return "refused: the sum is too large"
+        case .refused(.condition(.untold)): return "rejected: the condition failed"
+        case .refused(.condition(.absent)): return "rejected: the key does not exist"
+        case .refused(.condition(.revision(let revision))):
+            return "rejected: the key is at revision \(revision)"
+        case .refused(.notFound): return "rejected: no such key"
+        case .refused(.notAnInteger): return "rejected: not an integer"
+        case .refused(.overflow): return "rejected: the sum overflows"
         case .refused(.conditions(let failed)):
-            return "refused: " + failed.words(or: "conditions do not hold")
+            return "rejected: " + failed.words(or: "conditions do not hold")
         case .refused(.step(let place, .notAnInteger)):
-            return "refused: at step \(place.words) it is no number"
+            return "rejected: not an integer at step \(place.words)"
         case .refused(.step(let place, .overflow)):
-            return "refused: at step \(place.words) the sum is too large"
+            return "rejected: the sum overflows at step \(place.words)"
         case .transaction(let answer, let revision):
             return answer.words + details([revision.map { "revision \($0)" }])
         }
@@ -126,7 +127,7 @@ extension HistoryOperation.Answer {
 }
 
 extension HistoryOperation.Transaction {
-    /// It in words, as in `if a = "1" then [put a = "2"] else [get a]`.
+    /// A description of the transaction, such as `if a = "1" then [put a = "2"] else [get a]`.
     public var words: String {
         let asked = conditions.isEmpty ? "" : "if " + conditions.map(\.words).joined(separator: ", ") + " "
         return asked + "then [" + then.map(\.words).joined(separator: "; ") + "]"
@@ -135,7 +136,7 @@ extension HistoryOperation.Transaction {
 }
 
 extension HistoryOperation.TransactionAnswer {
-    /// It in words, as in `[done (version 2); "1"]`.
+    /// A description of the results, such as `[done (version 2); "1"]`.
     public var words: String {
         (succeeded ? "" : failed.words(or: "conditions do not hold") + ": ")
             + "[" + results.map(\.words).joined(separator: "; ") + "]"
@@ -170,7 +171,7 @@ extension HistoryOperation.Transaction.Step {
 }
 
 extension [HistoryOperation.FailedCondition] {
-    /// Which they are, or something else if they were not told.
+    /// Describes the failed conditions, or returns `other` if none were reported.
     fileprivate func words(or other: String) -> String {
         if isEmpty { return other }
         return map { failed in

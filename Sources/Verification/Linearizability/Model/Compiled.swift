@@ -1,21 +1,21 @@
 import Primitives
 
-/// A history taken apart by keys, with values as codes.
+/// A history split by key, with values interned as codes.
 struct Compiled {
     let history: History
-    /// All keys that anybody named, ascending.
+    /// All keys that any operation names, in ascending order.
     let keys: [[UInt8]]
     let values: ValueTable
-    /// By key.
+    /// Indexed by key.
     let traits: [KeyTraits]
-    /// By operation, ascending by key: what it asked of each key and was told. Empty for what says nothing:
-    /// reads without an answer, and what was labelled as not applied. Of a transaction of unknown outcome it
-    /// is all that it may do, of which several may be to one key.
+    /// Each operation's request and result per key, sorted by key. Empty for operations that impose no
+    /// constraint: reads without a response and writes reported as not applied. A transaction with an unknown
+    /// outcome lists every write that it might perform, possibly several for one key.
     let parts: [[KeyPart]]
-    /// Transactions as a whole, by operation; none if only some keys are looked at.
+    /// Whole transactions by operation index. Empty if only some keys are checked.
     let transactions: [Int: ExactTransaction]
 
-    /// Takes a history apart; with `only` nothing but these keys is looked at.
+    /// Splits a history by key. If `only` is set, other keys are ignored.
     init(_ history: History, only: Set<[UInt8]>? = nil) {
         var compiler = Compiler(history, only: only)
         compiler.survey()
@@ -34,7 +34,7 @@ struct Compiled {
         traits = compiler.traits
     }
 
-    /// Keys that operations bind together, as groups in the order of their first key. Every key is in one.
+    /// Partitions the keys into groups connected by multi-key operations, ordered by their first key.
     func groups(boundBy isBinding: (Int) -> Bool) -> [[Int]] {
         var leaders = Array(keys.indices)
         func leader(_ key: Int) -> Int {
@@ -63,19 +63,19 @@ struct Compiled {
     }
 }
 
-/// Collects what must be known of all operations before any can be taken apart.
+/// Collects the information about all operations that is needed before any can be split by key.
 struct Compiler {
     let history: History
     let keys: [[UInt8]]
     var values = ValueTable()
     var traits: [KeyTraits]
     let places: [[UInt8]: Int]
-    /// Whether all keys are looked at.
+    /// Whether all keys are checked.
     private let isWhole: Bool
-    /// By key: the values that somebody saw or compared with.
+    /// For each key, the values that an operation observed or compared against.
     private var seen: [Set<Value>]
     private var isCounter: [Bool]
-    /// By key: whether values are compared by their order.
+    /// For each key, whether a condition compares its values by order.
     private var isOrdered: [Bool]
 
     init(_ history: History, only: Set<[UInt8]>?) {
@@ -92,7 +92,7 @@ struct Compiler {
         isOrdered = isCounter
     }
 
-    // MARK: Survey
+    // MARK: First pass
 
     mutating func survey() {
         for operation in history.operations {
@@ -270,13 +270,13 @@ struct Compiler {
 
     func deleteRange(_ selection: KeySelection, _ count: Int) -> [KeyPart] {
         let keys = select(selection)
-        // The count says something of each key only if there is no key but these.
+        // The count constrains individual keys only if no keys are excluded.
         let didExist = isWhole && count == keys.count ? true : nil
         let result: KeyPart.Result = count == 0 ? .absent : .done(Seen(), existed: didExist)
         return keys.map { KeyPart(key: $0, action: .delete(nil, mustExist: false), result: result) }
     }
 
-    /// Of puts of one key the last counts, or the first if the batch is to create only.
+    /// If a batch writes a key twice, the last put wins, or the first if the batch is create-only.
     private mutating func batch(
         _ puts: [HistoryOperation.Put], createOnly: Bool, results: [HistoryOperation.BatchResult]?
     ) -> [KeyPart] {
@@ -309,7 +309,7 @@ struct Compiler {
 
     // MARK: Values
 
-    /// A value that was written; all that nobody saw are the same.
+    /// Interns a written value. All values that were never observed share one code.
     mutating func written(_ bytes: [UInt8], at key: Int) -> Value {
         let value = values.value(bytes)
         if seen[key].contains(value) || isOrdered[key] || (isCounter[key] && values.number(value) != nil) {
@@ -345,14 +345,14 @@ extension KeyRefusal {
         case .notFound: self = .notFound
         case .notAnInteger, .step(_, .notAnInteger): self = .notAnInteger
         case .overflow, .step(_, .overflow): self = .overflow
-        // Only transactions are told so, which are not taken apart by this.
+        // Only transactions get this rejection, and they are split elsewhere.
         case .conditions: self = .condition(current: nil, isTold: false)
         }
     }
 }
 
 extension HistoryOperation {
-    /// The keys that the question names, and those that the answer does.
+    /// The keys named in the request or the response.
     var namedKeys: [[UInt8]] {
         switch action {
         case .get(let key, _), .put(let key, _, _), .delete(let key, _, _), .increment(let key, _):

@@ -1,9 +1,9 @@
-// Transactions taken apart: whole for the replay of all keys together, which decides, and key by key for the
-// searches that come before it. Key by key less is seen, but nothing that is not there: what another key
-// decides may have been so or not.
+// Compiles transactions in two forms: whole, for the conclusive replay of all keys, and per key, for the
+// searches that run first. The per-key form may miss violations but never reports a false one, because
+// conditions on other keys may go either way.
 
 extension Compiler {
-    /// A transaction as a whole, with what was told of it.
+    /// Compiles a whole transaction with its reported results.
     mutating func exact(_ operation: HistoryOperation) -> ExactTransaction? {
         guard case .transaction(let transaction, let isDry) = operation.action else { return nil }
         guard case .ok(let answer, _) = operation.outcome else {
@@ -91,13 +91,13 @@ extension Compiler {
     }
 
     private func place(of key: [UInt8]) -> Int {
-        guard let place = places[key] else { preconditionFailure("a key that nobody names") }
+        guard let place = places[key] else { preconditionFailure("the key is not named by any operation") }
         return place
     }
 
-    // MARK: Key by key
+    // MARK: Per key
 
-    /// What a transaction of unknown outcome may do: each write by itself.
+    /// Returns each write that a transaction with an unknown outcome might perform.
     mutating func openParts(of transaction: HistoryOperation.Transaction) -> [KeyPart] {
         var parts: [KeyPart] = []
         for step in transaction.allSteps {
@@ -116,7 +116,7 @@ extension Compiler {
         return parts.sorted { $0.key < $1.key }
     }
 
-    /// What a transaction that was answered tells of each key.
+    /// Returns what a completed transaction implies about each key.
     mutating func parts(
         of transaction: HistoryOperation.Transaction, isDry: Bool, _ answer: HistoryOperation.Answer
     ) -> [KeyPart] {
@@ -159,7 +159,7 @@ extension Compiler {
         }
     }
 
-    /// What it says of a key that a condition held.
+    /// Records what a satisfied condition implies about its key.
     private mutating func collect(
         _ condition: HistoryOperation.Transaction.Condition, _ telling: inout Telling
     ) {
@@ -176,7 +176,7 @@ extension Compiler {
         }
     }
 
-    /// What it says of keys that conditions failed.
+    /// Records what failed conditions imply about their keys.
     private func collect(
         _ conditions: [HistoryOperation.Transaction.Condition],
         _ failed: [HistoryOperation.FailedCondition], _ telling: inout Telling
@@ -222,19 +222,19 @@ extension Compiler {
     }
 }
 
-/// What is known of a key before a transaction.
+/// The known state of a key before a transaction.
 private struct Fact {
     var isAbsent = false
     var exists = false
     var seen = Seen()
 }
 
-/// What a transaction tells, key by key.
+/// The prior states and writes that a transaction's response implies, by key.
 private struct Telling {
     var facts: [Int: Fact] = [:]
     var writes: [Int: KeyPart] = [:]
 
-    /// Keys that were written already tell nothing of the state before.
+    /// A key that the transaction has already written reveals nothing about its prior state.
     mutating func noteAbsent(_ key: Int) {
         if writes[key] == nil { facts[key, default: Fact()].isAbsent = true }
     }
@@ -266,7 +266,7 @@ extension Seen {
 }
 
 extension KeyPart.Action {
-    /// A write with what is known of its key before as its condition.
+    /// Returns this write with the key's known prior state as its condition.
     fileprivate func under(_ fact: Fact) -> KeyPart.Action {
         var condition: KeyCondition?
         if fact.isAbsent != fact.exists {

@@ -1,16 +1,16 @@
-// One key whose revisions are all known, and what an operation does to it.
+// The state of a key whose revisions are all known, and its transitions.
 
-/// A key that exists. What nobody tells of it stays 0, so that fewer states differ.
+/// An existing key. Fields that no response reports stay 0, which reduces the number of distinct states.
 struct ExactKey: Hashable {
     var value: Value
     var revision: UInt64 = 0
     var created: UInt64 = 0
     var version: UInt64 = 0
 
-    /// The revision of a write that nobody tells or asks for.
+    /// The revision of a write that no operation reports or refers to.
     static let nameless = UInt64.max
 
-    /// Whether it may have been seen so.
+    /// Returns whether this state is consistent with an observation.
     func matches(_ seen: Seen) -> Bool {
         (seen.value == nil || seen.value == value) && (seen.revision == nil || seen.revision == revision)
             && (seen.created == nil || seen.created == created)
@@ -18,14 +18,14 @@ struct ExactKey: Hashable {
     }
 }
 
-/// What an operation does to one key at one revision; a nil state is an absent key.
+/// Applies an operation to one key at one revision. A nil state is an absent key.
 struct ExactStep {
     let values: ValueTable
     let traits: KeyTraits
     /// The revision of the step, if it changes anything.
     let revision: UInt64
 
-    /// Takes the step, and answers whether it wrote the key; nil if it cannot have happened so.
+    /// Applies the step and returns whether it wrote the key, or nil if the reported result is impossible.
     func take(_ part: KeyPart, _ state: inout ExactKey?) -> Bool? {
         switch (part.action, part.result) {
         case (.delete(let condition, let mustExist), .absent):
@@ -47,7 +47,7 @@ struct ExactStep {
         }
     }
 
-    /// A write of unknown outcome happens if it can; otherwise it changes nothing.
+    /// A write with an unknown outcome takes effect if it can, and otherwise changes nothing.
     private func attempt(_ action: KeyPart.Action, _ state: inout ExactKey?) -> Bool {
         switch action {
         case .put(let value, let condition):
@@ -70,7 +70,8 @@ struct ExactStep {
             value: value, revision: traits.tracksRevisions ? revision : 0,
             created: traits.tracksCreation ? state?.created ?? revision : 0,
             version: traits.tracksVersions ? (state?.version ?? 0) + 1 : 0)
-        // What it was told of its own revision is where it stands; an increment tells its sum.
+        // The reported revision determined the step's position, so it needs no check. An increment reports
+        // its sum.
         guard seen.value == nil || seen.value == value, seen.created == nil || seen.created == next.created,
             seen.version == nil || seen.version == next.version
         else { return nil }

@@ -1,16 +1,16 @@
-// A transaction as the replay of all keys together carries it out.
+// Transactions as executed by the replay of all keys.
 
-/// A transaction on keys by their places, with what was told of it.
+/// A transaction over key indices, with its reported results.
 struct ExactTransaction {
-    /// What it was told.
+    /// The reported outcome.
     enum Expected {
-        /// Nothing: its outcome is unknown.
+        /// The outcome is unknown.
         case unknown
-        /// It was carried out, as ``Branching`` tells.
+        /// The transaction was applied, with the results in ``Branching``.
         case done
-        /// Its conditions did not hold.
+        /// The conditions failed.
         case conditions([HistoryOperation.FailedCondition])
-        /// A step could not be done.
+        /// A step failed.
         case step(at: [Int], HistoryOperation.StepRefusal)
     }
 
@@ -22,37 +22,37 @@ struct ExactTransaction {
     }
 
     indirect enum Step {
-        /// What it asks of one key.
+        /// An operation on one key.
         case part(KeyPart)
-        /// Deletes keys; how many there were, if it was told.
+        /// Deletes keys. Includes the number deleted, if reported.
         case clear([Int], told: Int?)
-        /// Reads the first of some keys; which these were, if it was told.
+        /// Reads up to `limit` keys. Includes the items, if reported.
         case list([Int], limit: Int, told: [(key: Int, seen: Seen)]?)
         case branching(Branching)
     }
 
-    /// Conditions and what they choose.
+    /// Conditions and the branches that they select between.
     struct Branching {
         var conditions: [Condition]
         var then: [Step]
         var otherwise: [Step]?
-        /// Whether the conditions held and which did not, if it was told.
+        /// Whether the conditions held and which ones failed, if reported.
         var told: (succeeded: Bool, failed: [HistoryOperation.FailedCondition])?
     }
 
     var root: Branching
     var expected: Expected
-    /// Whether it changes nothing in any case.
+    /// Whether this is a dry run.
     var isDry: Bool
 }
 
-/// Carries transactions out.
+/// Executes transactions.
 struct TransactionRun {
     let values: ValueTable
     let traits: [KeyTraits]
-    /// The revision of what it writes.
+    /// The revision of the transaction's writes.
     let revision: UInt64
-    /// The keys that it wrote, with what they are now.
+    /// The keys written, with their new states.
     private(set) var changes: [(key: Int, state: ExactKey?)] = []
     private var hasWritten = false
 
@@ -62,13 +62,13 @@ struct TransactionRun {
         self.revision = revision
     }
 
-    /// The chosen steps and where each stands.
+    /// The selected steps with their index paths.
     private struct Choice {
         var steps: [(place: [Int], step: ExactTransaction.Step)] = []
     }
 
-    /// Carries a transaction out on keys, and answers whether it wrote anything; nil if it can not have been
-    /// told what it was told.
+    /// Applies a transaction and returns whether it wrote anything, or nil if the reported result is
+    /// impossible.
     mutating func carryOut(_ transaction: ExactTransaction, on keys: [ExactKey?]) -> Bool? {
         let failed = failures(transaction.root.conditions, keys)
         if !failed.isEmpty, transaction.root.otherwise == nil {
@@ -100,7 +100,7 @@ struct TransactionRun {
 
     // MARK: Conditions
 
-    /// Collects the chosen steps; false if others were told to be chosen.
+    /// Collects the selected steps. Returns false if the response reports different branches.
     private func choose(
         _ branching: ExactTransaction.Branching, _ failed: [HistoryOperation.FailedCondition],
         at place: [Int], _ keys: [ExactKey?], _ choice: inout Choice
@@ -114,7 +114,7 @@ struct TransactionRun {
                 choice.steps.append((place + [index], step))
                 continue
             }
-            // All conditions are about the state before the transaction.
+            // All conditions are evaluated against the state before the transaction.
             let failures = failures(nested.conditions, keys)
             guard choose(nested, failures, at: place + [index], keys, &choice) else { return false }
         }
@@ -180,13 +180,13 @@ struct TransactionRun {
         return number.addingReportingOverflow(by).overflow ? .overflow : nil
     }
 
-    /// A key as the steps so far have left it.
+    /// Returns the key's state after the steps so far.
     private func state(of key: Int, _ keys: [ExactKey?]) -> ExactKey? {
         if let change = changes.last(where: { $0.key == key }) { return change.state }
         return keys[key]
     }
 
-    /// Does a step; false if it can not have been told what it was told.
+    /// Applies a step. Returns false if the reported result is impossible.
     private mutating func take(_ step: ExactTransaction.Step, _ keys: [ExactKey?]) -> Bool {
         switch step {
         case .part(let part): return take(part, keys)

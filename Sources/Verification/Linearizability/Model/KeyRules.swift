@@ -1,16 +1,16 @@
-/// What of a key is told anywhere; what is not told need not be kept in its state.
+/// The metadata of a key that appears anywhere in the history. Other metadata need not be tracked.
 struct KeyTraits {
     var tracksRevisions = false
     var tracksCreation = false
     var tracksVersions = false
 }
 
-/// What holds for every step of a model.
+/// The context shared by all steps of a model.
 final class KeyRules: Sendable {
     let values: ValueTable
-    /// By key.
+    /// Indexed by key.
     let traits: [KeyTraits]
-    /// Whether a revision of a key is known to be somebody's, so that no pending one can be it.
+    /// Whether a known write owns this revision of the key, so that no pending revision can resolve to it.
     let isOwned: @Sendable (_ key: Int, _ revision: UInt64) -> Bool
 
     init(

@@ -2,27 +2,27 @@
 
 /// A revision in the state of a key.
 enum Tag: Hashable {
-    /// Nobody tells revisions of this key.
+    /// No operation reports revisions of this key.
     case untracked
-    /// It is this one.
+    /// A known revision.
     case exact(UInt64)
-    /// It was made by a write whose revision nobody told yet; it is `from` or above.
+    /// The revision of a write that has not been reported yet. It is at least `from`.
     case pending(by: Int32, from: UInt64)
 }
 
 /// The state of one key.
 struct KeyState: Hashable {
-    /// Nil if the key is absent; the rest says nothing then.
+    /// Nil if the key is absent, in which case the other fields are meaningless.
     var value: Value?
     var revision = Tag.untracked
     var created = Tag.untracked
-    /// Stays 0 if nobody tells versions of this key.
+    /// Stays 0 if no operation reports versions of this key.
     var version: UInt64 = 0
 
     static let absent = KeyState()
 }
 
-/// What was seen of a key that exists; nil was not told.
+/// An observation of an existing key. Nil fields were not reported.
 struct Seen: Equatable {
     var value: Value?
     var revision: UInt64?
@@ -30,7 +30,7 @@ struct Seen: Equatable {
     var version: UInt64?
 }
 
-/// What one operation asks of one key, and what it was told.
+/// One operation's request and result for one key.
 struct KeyPart {
     enum Action: Hashable {
         case observe
@@ -44,21 +44,22 @@ struct KeyPart {
         case unknown
         /// The key was absent.
         case absent
-        /// The key was there.
+        /// The key existed.
         case present(Seen)
-        /// The write happened and left this; `existed` says whether the key was there before, nil if untold.
+        /// The write took effect and left this state. `existed` is whether the key existed before, or nil if
+        /// not reported.
         case done(Seen, existed: Bool?)
         /// The write changed nothing.
         case refused(KeyRefusal)
     }
 
-    /// The place of the key among those of the model.
+    /// The key's index in the model.
     var key: Int
     var action: Action
     var result: Result
 }
 
-/// What must hold of a key.
+/// A precondition on one key.
 enum KeyCondition: Hashable {
     case revision(UInt64)
     case absent
@@ -66,9 +67,9 @@ enum KeyCondition: Hashable {
     case value(Value)
 }
 
-/// Why a write of one key changed nothing.
+/// The reason that a write of one key was rejected.
 enum KeyRefusal: Equatable {
-    /// `isTold` says whether `current` is what was told; nil stands for an absent key.
+    /// `isReported` is whether the response included `current`. A nil `current` then means an absent key.
     case condition(current: UInt64?, isTold: Bool)
     case notFound
     case notAnInteger
@@ -76,7 +77,7 @@ enum KeyRefusal: Equatable {
 }
 
 extension KeyState {
-    /// A pending revision was this one.
+    /// Resolves the pending revision of `writer` to a reported revision.
     mutating func resolve(_ writer: Int32, _ told: UInt64) {
         if case .pending(writer, _) = revision { revision = .exact(told) }
         if case .pending(writer, _) = created { created = .exact(told) }

@@ -1,6 +1,6 @@
-/// What an operation does to one key, and whether it can have been told what it was told.
+/// Applies an operation to one key and checks that its reported result is possible.
 struct KeyStep {
-    /// The finding that a pending revision was this one.
+    /// The resolution of a writer's pending revision.
     struct Resolution {
         var writer: Int32
         var revision: UInt64
@@ -8,13 +8,13 @@ struct KeyStep {
 
     let rules: KeyRules
     let key: Int
-    /// Who makes the step: the name of the revision that it leaves pending.
+    /// Identifies the writing operation, and thus the revision that it leaves pending.
     let writer: Int32
-    /// The lowest revision that the step can have, if it does not tell it.
+    /// The lowest revision that the step can have, if it does not report one.
     let slot: UInt64
     /// The highest revision that the step can see.
     let horizon: UInt64
-    /// What the step found out, to be told to the other keys.
+    /// The revisions that this step resolved, to be propagated to the other keys.
     private(set) var resolutions: [Resolution] = []
 
     init(rules: KeyRules, key: Int, writer: Int32, slot: UInt64, horizon: UInt64) {
@@ -25,7 +25,7 @@ struct KeyStep {
         self.horizon = horizon
     }
 
-    /// Takes the step; false if it cannot have happened so.
+    /// Applies the step. Returns false if the reported result is impossible.
     mutating func take(_ part: KeyPart, _ state: inout KeyState) -> Bool {
         switch (part.action, part.result) {
         case (.delete(let condition, let mustExist), .absent):
@@ -52,7 +52,7 @@ struct KeyStep {
         }
     }
 
-    /// A write of unknown outcome happens if it can; otherwise it changes nothing.
+    /// A write with an unknown outcome takes effect if it can, and otherwise changes nothing.
     private mutating func attempt(_ action: KeyPart.Action, _ state: inout KeyState) {
         switch action {
         case .put(let value, let condition):
@@ -75,7 +75,7 @@ struct KeyStep {
         return overflow ? nil : sum
     }
 
-    // MARK: Writing and seeing
+    // MARK: Writes and observations
 
     private mutating func write(_ value: Value, _ seen: Seen, _ state: inout KeyState) -> Bool {
         let isNew = state.value == nil
@@ -103,13 +103,13 @@ struct KeyStep {
         return true
     }
 
-    /// Compares a revision of the state with one that was told, which a pending one then is.
+    /// Compares a revision in the state with a reported one. A pending revision resolves to the reported one.
     private mutating func see(_ told: UInt64, _ tag: Tag, _ state: inout KeyState) -> Bool {
         switch tag {
         case .untracked: return true
         case .exact(let revision): return revision == told
         case .pending(let writer, let from):
-            // A write that is not told its own revision may see it as that which made the key.
+            // A write that does not report its own revision may still report it as the creation revision.
             guard told >= from, told <= horizon || writer == self.writer, !rules.isOwned(key, told) else {
                 return false
             }
@@ -121,7 +121,7 @@ struct KeyStep {
 
     // MARK: Conditions
 
-    /// Whether a condition holds. A pending revision is made to be the one that the condition names.
+    /// Returns whether a condition holds. A pending revision resolves to the one that the condition names.
     private mutating func meet(_ condition: KeyCondition?, _ state: inout KeyState) -> Bool {
         switch condition {
         case nil: return true
@@ -132,7 +132,8 @@ struct KeyStep {
         }
     }
 
-    /// Whether a condition may not have held. A pending revision is another than the condition's.
+    /// Returns whether a condition could have failed. A pending revision is assumed to differ from the
+    /// condition's.
     private func mayFail(_ condition: KeyCondition, _ state: KeyState) -> Bool {
         switch condition {
         case .absent: return state.value != nil

@@ -1,10 +1,10 @@
-/// Which revisions are told to be somebody's, and which are free for writes of unknown outcome.
+/// Tracks which revisions are claimed by responses and which are free for writes with unknown outcomes.
 struct Slots: Sendable {
-    /// Runs of revisions that are taken, apart from each other and ascending.
+    /// Disjoint runs of claimed revisions, in ascending order.
     private let starts: [UInt64]
     private let ends: [UInt64]
 
-    /// `revisions` in ascending order.
+    /// `revisions` must be in ascending order.
     init(taken revisions: [UInt64]) {
         var starts: [UInt64] = []
         var ends: [UInt64] = []
@@ -20,20 +20,19 @@ struct Slots: Sendable {
         self.ends = ends
     }
 
-    /// Whether a revision is taken.
     func isTaken(_ revision: UInt64) -> Bool {
         guard let run = run(at: revision) else { return false }
         return revision <= ends[run]
     }
 
-    /// The first free revision above another.
+    /// Returns the first free revision above `revision`.
     func free(above revision: UInt64) -> UInt64 {
         guard revision < .max else { return .max }
         guard let run = run(at: revision + 1), revision + 1 <= ends[run] else { return revision + 1 }
         return ends[run] == .max ? .max : ends[run] + 1
     }
 
-    /// The free revisions above `lower` up to `upper`, in order, no more than `limit`.
+    /// Returns up to `limit` free revisions above `lower` and up to `upper`, in order.
     func free(above lower: UInt64, through upper: UInt64, limit: Int) -> [UInt64] {
         var result: [UInt64] = []
         var revision = free(above: lower)
@@ -44,7 +43,7 @@ struct Slots: Sendable {
         return result
     }
 
-    /// The last run that begins at or below a revision.
+    /// Returns the index of the last run that starts at or below `revision`.
     private func run(at revision: UInt64) -> Int? {
         var low = 0
         var high = starts.count

@@ -1,41 +1,41 @@
-// The models that the search runs: one key by itself, or several keys that operations bind together.
+// The models for the search: a single key, or several keys connected by multi-key operations.
 
-/// What the search must know of a sequential thing.
+/// A sequential specification for the search.
 protocol SearchModel {
     associatedtype State: Hashable
 
     var initial: State { get }
-    /// The state after an operation that was answered; nil if it can not have been answered so.
+    /// Returns the state after a completed operation, or nil if its response is impossible.
     func required(_ index: Int, _ state: State) -> State?
-    /// The state after an operation of unknown outcome; nil if it changes nothing.
+    /// Returns the state after an operation with an unknown outcome, or nil if it changes nothing.
     func optional(_ index: Int, _ state: State) -> State?
-    /// Whether an operation that was answered changes nothing, wherever it stands.
+    /// Returns whether a completed operation is read-only wherever it is linearized.
     func isObserver(_ index: Int) -> Bool
-    /// What a state is remembered by to those who need it; see ``Tokens``.
+    /// Returns the state's token for pruning; see ``ValueTokens``.
     func token(of state: State) -> Int
 }
 
-/// An operation as a model knows it.
+/// A model's representation of an operation.
 struct ModelOperation {
-    /// Where it stands in the order of revisions.
+    /// The operation's position in revision order.
     enum Place {
-        /// Nobody told.
+        /// No revision was reported.
         case untold
-        /// It made this revision.
+        /// The operation created this revision.
         case write(UInt64)
-        /// It saw this one.
+        /// The operation observed this revision.
         case read(UInt64)
     }
 
     var parts: [KeyPart]
     var place = Place.untold
-    /// The revision of the store before it was invoked: a write that does not tell its own has a higher one.
+    /// The store's revision before the invocation. A write that reports no revision has a higher one.
     var floor: UInt64 = 0
-    /// Of a delete of many keys: how many there were, if it was told.
+    /// For a range delete, the number of deleted keys, if reported.
     var total: Int?
 
-    /// Whether it changed nothing. A write that happens to leave a state as it was is no observer: later it
-    /// would have changed another.
+    /// Whether the operation changed nothing. A write that happens to leave the state unchanged does not
+    /// count, because it would change a different state.
     var isObserver: Bool {
         parts.allSatisfy { part in
             switch part.result {
@@ -45,7 +45,7 @@ struct ModelOperation {
         }
     }
 
-    /// The revisions of keys that it was told without having made them.
+    /// The key revisions that the operation observed but did not create.
     fileprivate var sightings: [Witness] {
         parts.compactMap { part in
             switch part.result {
@@ -60,17 +60,17 @@ struct ModelOperation {
     }
 }
 
-/// A write that nobody claims, but that somebody saw: some optional operation must have made this revision.
+/// An observed revision that no response claims, so some optional operation must have created it.
 ///
-/// Without this the search would notice that something is missing only when it comes to the one who saw it,
-/// and would then look for the place between all operations before.
+/// Without this, the search would notice the missing write only on reaching the observer, and would then
+/// backtrack through all earlier operations to place it.
 struct Witness {
     var revision: UInt64
     var key: Int
     var value: Value?
     var version: UInt64?
 
-    /// Whether a key may be in the state that was seen, or else has been written since.
+    /// Returns whether the key could be in the observed state.
     func isMet(by state: KeyState) -> Bool {
         switch state.revision {
         case .untracked: return true
@@ -83,16 +83,16 @@ struct Witness {
     }
 }
 
-/// What solo and joint models share.
+/// The state shared by the single-key and multi-key models.
 struct ModelCore {
     let required: [ModelOperation]
     let optional: [ModelOperation]
     let rules: KeyRules
-    /// The revisions that are free for writes of unknown outcome; nil if the order of revisions is ignored.
+    /// The revisions that are free for writes with unknown outcomes, or nil if revision order is ignored.
     let slots: Slots?
-    /// By required operation.
+    /// Indexed by required operation.
     let isObserver: [Bool]
-    /// Ascending by revision; none if the order of revisions is ignored.
+    /// Sorted by revision. Empty if revision order is ignored.
     private let witnesses: [Witness]
 
     init(
@@ -112,8 +112,8 @@ struct ModelCore {
         self.witnesses = witnesses.sorted { ($0.revision, $0.key) < ($1.revision, $1.key) }
     }
 
-    /// Whether everything that was seen of the revisions above `clock` and up to `last` is there. It must be
-    /// asked before the store goes beyond `last`.
+    /// Returns whether all observations of revisions above `clock` and up to `last` are satisfied. Must be
+    /// called before the store advances past `last`.
     func isMet(above clock: UInt64, through last: UInt64, _ state: (Int) -> KeyState) -> Bool {
         var low = 0
         var high = witnesses.count
@@ -128,7 +128,7 @@ struct ModelCore {
         return true
     }
 
-    /// The highest revision that the store leaves behind with an operation.
+    /// Returns the highest revision that must be complete before the operation.
     func last(before operation: ModelOperation) -> UInt64 {
         switch operation.place {
         case .untold: 0
@@ -137,8 +137,8 @@ struct ModelCore {
         }
     }
 
-    /// Where a required operation stands after the store has reached `clock`; nil if it should have come
-    /// before.
+    /// Returns a required operation's position once the store has reached `clock`, or nil if it had to come
+    /// earlier.
     func place(
         _ operation: ModelOperation, after clock: UInt64
     ) -> (clock: UInt64, slot: UInt64, horizon: UInt64)? {
@@ -180,7 +180,7 @@ struct SoloModel: SearchModel {
         var step = KeyStep(
             rules: core.rules, key: 0, writer: Int32(index), slot: place.slot, horizon: place.horizon)
         guard step.take(operation.parts[0], &next.key) else { return nil }
-        // Whoever saw a revision saw the store when it had reached it.
+        // Observing a revision implies that the store had reached it.
         if core.slots != nil { for seen in step.resolutions { next.clock = max(next.clock, seen.revision) } }
         return next
     }
@@ -206,7 +206,7 @@ struct SoloModel: SearchModel {
     func token(of state: State) -> Int { tokens?.token(of: state.key.value) ?? Tokens.none }
 }
 
-/// A model of several keys, whose order of revisions is ignored.
+/// A model of several keys that ignores revision order.
 struct JointModel: SearchModel {
     let core: ModelCore
     let initial: [KeyState]
@@ -231,7 +231,7 @@ struct JointModel: SearchModel {
         return take(core.optional[index], &next, writer: ~Int32(index)) && next != state ? next : nil
     }
 
-    /// Answers whether the step is possible.
+    /// Returns whether the step is possible.
     private func take(_ operation: ModelOperation, _ keys: inout [KeyState], writer: Int32) -> Bool {
         for part in operation.parts {
             var step = KeyStep(rules: core.rules, key: part.key, writer: writer, slot: 0, horizon: .max)

@@ -1,16 +1,16 @@
-/// Prunes the search of one key: a value that somebody still has to see must not be overwritten when nobody
-/// is left who could write it again.
+/// Prunes a single-key search: a value that an operation has yet to observe must not be overwritten if no
+/// remaining operation can write it again.
 ///
-/// It counts, for each value, the operations that must find the key so and those that can make it so. With
-/// values that are written once this alone finds most orders impossible at the first wrong step.
+/// For each value, it counts the operations that require it and those that can produce it. When values are
+/// written only once, this rejects most orders at the first wrong step.
 struct Tokens {
-    /// No value that is followed up.
+    /// The token of an untracked value.
     static let none = -1
 
-    /// By required operation: the token that it must find, and the one that it leaves.
+    /// For each required operation, the token that it requires and the token that it produces.
     private(set) var needs: [Int]
     private(set) var makes: [Int]
-    /// By optional operation: the token that it leaves.
+    /// For each optional operation, the token that it produces.
     private(set) var mayMake: [Int]
     private(set) var count = 1
 
@@ -21,19 +21,18 @@ struct Tokens {
         needs = []
         makes = []
         mayMake = []
-        // Sums of unknown increments can be any number, so numbers are not followed up then.
+        // An increment with an unknown outcome can produce any number, so numbers are then untracked.
         let isOpen = optional.contains { if case .increment = $0.action { true } else { false } }
         for part in required { needs.append(code(Tokens.need(part), isOpen)) }
         for part in required { makes.append(token(of: Tokens.make(part))) }
         for part in optional { mayMake.append(token(of: Tokens.make(part))) }
     }
 
-    /// The token of a key's value, `none` if nobody needs it.
+    /// Returns the token of a value, or `none` if no operation requires it.
     func token(of value: Value?) -> Int {
         token(of: value.map { .value($0) } ?? .absent)
     }
 
-    /// What a key holds.
     private enum Content {
         case uncertain
         case absent
@@ -57,7 +56,7 @@ struct Tokens {
         }
     }
 
-    /// What a key must hold before an operation.
+    /// Returns the content that the key must have before the operation.
     private static func need(_ part: KeyPart) -> Content {
         switch (part.action, part.result) {
         case (_, .absent), (_, .done(_, existed: false)): .absent
@@ -67,7 +66,7 @@ struct Tokens {
         }
     }
 
-    /// What a key holds after an operation that changes it.
+    /// Returns the key's content after an operation that changes it.
     private static func make(_ part: KeyPart) -> Content {
         switch (part.action, part.result) {
         case (.put(let value, _), .done), (.put(let value, _), .unknown): .value(value)

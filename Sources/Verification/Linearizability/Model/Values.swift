@@ -1,26 +1,27 @@
-// Values as small numbers, so that states compare and hash fast.
+// Values interned as integers, so that states compare and hash quickly.
 
 /// A value of a key.
 struct Value: Hashable {
-    /// The number itself if `isNumber`, else a place in the table; 0 stands for all values that nobody saw.
+    /// The number itself if `isNumber`, otherwise an index into the table. Index 0 represents all unobserved
+    /// values.
     let code: Int64
-    /// Whether it is the decimal text that an increment would write for `code`.
+    /// Whether the value is the decimal text that an increment would write for `code`.
     let isNumber: Bool
 
-    /// A value that nobody saw: any one of them is as good as another.
+    /// A value that no operation observed. All such values are interchangeable.
     static let unseen = Value(code: 0, isNumber: false)
     static func number(_ number: Int64) -> Value { Value(code: number, isNumber: true) }
 }
 
-/// Gives each value its code.
+/// Interns values as codes.
 struct ValueTable {
     private var codes: [[UInt8]: Int64] = [:]
-    /// What increments make of the values with codes.
+    /// The integer that an increment would parse from each value, indexed by code.
     private var numbers: [Int64?] = [nil]
-    /// The values with codes.
+    /// The bytes of each value, indexed by code.
     private var texts: [[UInt8]] = [[]]
 
-    /// The value of these bytes.
+    /// Interns `bytes`.
     mutating func value(_ bytes: [UInt8]) -> Value {
         let number = decimal(bytes)
         if let number, Array(String(number).utf8) == bytes { return .number(number) }
@@ -32,19 +33,20 @@ struct ValueTable {
         return Value(code: code, isNumber: false)
     }
 
-    /// The bytes of a value that somebody saw.
+    /// Returns the bytes of an observed value.
     func bytes(of value: Value) -> [UInt8] {
         value.isNumber ? Array(String(value.code).utf8) : texts[Int(value.code)]
     }
 
-    /// What an increment reads from a value, nil if it is no number. An absent key counts as 0.
+    /// Returns the integer that an increment would read, or nil if the value is not one. An absent key counts
+    /// as 0.
     func number(_ value: Value?) -> Int64? {
         guard let value else { return 0 }
         return value.isNumber ? value.code : numbers[Int(value.code)]
     }
 }
 
-/// Decimal digits, with a minus sign if negative, and nothing else; nil unless it fits an `Int64`.
+/// Parses decimal digits with an optional minus sign. Returns nil for other text or on `Int64` overflow.
 func decimal(_ text: [UInt8]) -> Int64? {
     let isNegative = text.first == UInt8(ascii: "-")
     let digits = text.dropFirst(isNegative ? 1 : 0)

@@ -1,36 +1,37 @@
 import Primitives
 
-/// A history as the replay of all keys together takes it: which operations have a place in the order of
-/// revisions, which have not, and which may be left out.
+/// The input to the replay of all keys: operations with a known position in revision order, operations
+/// without one, and optional operations.
 struct JointProblem {
-    /// Where an operation stands.
+    /// An operation's position in revision order.
     enum Place {
-        /// It made this revision.
+        /// The operation created this revision.
         case write(UInt64)
-        /// It saw the store at this revision.
+        /// The operation observed the store at this revision.
         case read(UInt64)
-        /// Nobody told.
+        /// No revision was reported.
         case floating
     }
 
-    /// An operation that was answered.
+    /// A completed operation.
     struct Member {
-        /// Its place in the history.
+        /// The operation's index in the history.
         var source: Int
         var parts: [KeyPart]
         var place: Place
-        /// Nothing that returned before this precedes it. A read of the past is preceded by nothing.
+        /// Operations that returned before this time precede this one. Stale and historical reads have no
+        /// predecessors.
         var start: Int64
         var end: Int64
-        /// Whether it changed the store.
+        /// Whether the operation changed the store.
         var isWrite: Bool
-        /// Of a delete of many keys: how many there were.
+        /// For a range delete, the number of deleted keys.
         var total: Int?
-        /// A transaction is carried out as a whole; its parts only say what was seen.
+        /// A transaction is applied as a whole; its parts only record observations.
         var transaction: ExactTransaction?
     }
 
-    /// A write of unknown outcome.
+    /// A write with an unknown outcome.
     struct Option {
         var source: Int
         var parts: [KeyPart]
@@ -38,12 +39,12 @@ struct JointProblem {
         var transaction: ExactTransaction?
     }
 
-    /// What was told of a key at the revision that wrote it.
+    /// An observation of a key, at the revision that wrote it.
     struct Sighting {
         var revision: UInt64
         var key: Int
         var seen: Seen
-        /// Whether the key was made at this revision.
+        /// Whether the key was created at this revision.
         var isCreation = false
     }
 
@@ -51,27 +52,29 @@ struct JointProblem {
     let values: ValueTable
     let traits: [KeyTraits]
     private(set) var required: [Member] = []
-    /// Places in `required`: those with a place, in the order of revisions.
+    /// Indices into `required` of the operations with a known position, in revision order.
     private(set) var pinned: [Int] = []
-    /// Those without one, ascending by start.
+    /// Indices of the operations without a known position, sorted by start time.
     private(set) var floating: [Int] = []
-    /// All, ascending by end.
+    /// Indices of all required operations, sorted by end time.
     private(set) var byEnd: [Int] = []
-    /// Writes of unknown outcome. Those of a class are interchangeable but for their start, which ascends.
+    /// Writes with unknown outcomes, in equivalence classes. Members of a class differ only in start time and
+    /// are sorted by it.
     private(set) var classes: [[Option]] = []
-    /// The revisions that answers claim to have made.
+    /// The revisions that responses claim to have created.
     let slots: Slots
-    /// Ascending by revision.
+    /// Sorted by revision.
     private(set) var sightings: [Sighting] = []
-    /// Revisions that nobody claims and that somebody saw: some operation must have made each. Ascending.
+    /// Observed revisions that no response claims, in ascending order. Some operation must have created each.
     private(set) var owed: [UInt64] = []
-    /// Revisions that nobody claims and that are named anywhere, ascending.
+    /// Unclaimed revisions that are mentioned anywhere, in ascending order.
     private(set) var named: [UInt64] = []
-    /// Whether each revision is made by one of the operations.
+    /// Whether every revision was created by an operation in the history.
     var isDense: Bool
-    /// Whether conditions ask for more of revisions than whether they are equal.
+    /// Whether any condition compares revisions by order rather than equality.
     private(set) var ordersRevisions = false
-    /// Whether a revision is told or named anywhere. All others are alike, unless their order counts.
+    /// Returns whether a revision is mentioned anywhere. All other revisions are interchangeable, unless
+    /// their order matters.
     func isNamed(_ revision: UInt64) -> Bool {
         if ordersRevisions { return true }
         if slots.isTaken(revision) { return true }
@@ -146,7 +149,7 @@ struct JointProblem {
 
     private mutating func classify(_ open: [Option]) {
         var places: [[KeyPart.Key]: Int] = [:]
-        // Operations are in the order of their invocation, and so are the members of a class.
+        // Operations are in invocation order, so each class is too.
         for option in open {
             if option.transaction != nil {
                 classes.append([option])
@@ -162,7 +165,7 @@ struct JointProblem {
         }
     }
 
-    /// Collects what was seen of revisions and which of them nobody claims.
+    /// Collects the observed revisions and determines which are unclaimed.
     private mutating func collect() {
         var named: Set<UInt64> = []
         for operation in required { for part in operation.parts { collect(part, &named) } }
@@ -176,18 +179,18 @@ struct JointProblem {
         self.named = named.filter { $0 < revisionLimit && !slots.isTaken($0) }.union(owed).sorted()
     }
 
-    /// Collects the revisions that a transaction names or was told.
+    /// Collects the revisions in a transaction's request and response.
     private mutating func collect(_ operation: HistoryOperation, _ named: inout Set<UInt64>) {
         guard case .transaction(let transaction, _) = operation.action else { return }
         named.formUnion(operation.toldRevisions.map(\.rawValue))
-        // When a key was made may be told by nothing but a condition that failed. To name other numbers, too,
-        // does no harm.
+        // A creation revision may appear only in a failed condition. Including other numbers is harmless.
         if case .ok(let answer, _) = operation.outcome { named.formUnion(answer.failed.compactMap(\.found)) }
         for case .number(_, let property, let relation, let number) in transaction.allConditions
         where property != .version {
             named.insert(number)
             if relation.isEquality { continue }
-            // The lowest that is free stands for those below, and the first behind it for those above.
+            // The lowest free revision represents those below the number, and the first free one after it
+            // those above.
             ordersRevisions = true
             named.insert(slots.free(above: number))
         }
@@ -218,7 +221,7 @@ struct JointProblem {
 }
 
 extension KeyPart {
-    /// The revision that its condition names.
+    /// The revision in the part's condition.
     fileprivate var conditionRevision: UInt64? {
         switch action {
         case .put(_, .revision(let revision)), .delete(.revision(let revision), _): revision
@@ -228,7 +231,7 @@ extension KeyPart {
 }
 
 extension JointProblem.Sighting {
-    /// Whether a key may have been seen so after it was written at this revision.
+    /// Returns whether the key's state after the write at this revision matches the observation.
     func isMet(by state: ExactKey?) -> Bool {
         guard let state else { return false }
         return isCreation ? state.created == revision : state.matches(seen)

@@ -1,45 +1,45 @@
-// Looks for an order of all operations on all keys that explains every answer and every revision. It decides:
-// whatever a store can have done is found, and nothing else, unless the budget ends first.
+// Searches for an order of all operations on all keys that explains every response and revision. The search
+// is sound and complete unless the budget runs out.
 //
-// Most operations tell their revision, which leaves no choice. What is left to choose:
+// Most operations report their revision, which fixes their position. The remaining choices are:
 //
-//  - An answer that changed nothing and does not tell its revision is taken as soon as it fits: whatever
-//    order there is, it is still one with the operation moved to here.
-//  - A write of unknown outcome takes one of the revisions that nobody claims. All that nobody names are
-//    alike but for their order, so that the lowest one stands for them.
-//  - A revision that was seen and that nobody claims must be made by somebody, and nothing goes past it
-// before.
+//  - A read-only operation without a revision is applied as soon as it fits, because any valid order stays
+//    valid with the operation moved there.
+//  - A write with an unknown outcome takes an unclaimed revision. Revisions that are never mentioned differ
+//    only in order, so the lowest represents them all.
+//  - An observed but unclaimed revision must be created by some write before the search moves past it.
 //
-// The search goes deep first without recursion, takes steps back through a trail of what they changed, and
-// remembers the places from where there was no way on.
+// The search is an iterative depth-first search. It backtracks through an undo trail and memoizes dead ends.
 
 import Primitives
 
-/// The search; see above.
+/// The replay of all keys described above.
 struct JointReplay {
     enum Result: Equatable {
-        /// There is an order.
+        /// A valid order exists.
         case found
-        /// There is none. `stuck` is the operation, by its place in the history, that nothing got past.
+        /// No valid order exists. `stuck` is the history index of the operation that the search could not get
+        /// past.
         case impossible(stuck: Int)
-        /// The budget was used up.
+        /// The budget ran out.
         case exhausted
     }
 
-    /// One way to go on.
+    /// A possible next step.
     private enum Choice {
         /// A required operation, at this revision if it changes anything.
         case required(Int, at: UInt64)
-        /// The next of a class, at this revision.
+        /// The next write of an equivalence class, at this revision.
         case optional(Int, at: UInt64)
 
-        /// Whether it may lead to a place to which another order of ways leads, too.
+        /// Whether a different order of choices could reach the same search state.
         var isBranch: Bool { if case .optional = self { true } else { false } }
     }
 
-    /// Which way to try next.
+    /// The next choice to try.
     private struct Cursor {
-        /// 0: the next operation with a place; 1: writes without one; 2: writes of unknown outcome.
+        /// 0: the next operation with a known position; 1: writes without one; 2: writes with unknown
+        /// outcomes.
         var stage = 0
         var index = 0
         var slot = 0
@@ -47,7 +47,7 @@ struct JointReplay {
 
     private struct Frame {
         var choice: Choice
-        /// Nil: there was no other way.
+        /// Nil if there was no alternative.
         var cursor: Cursor?
         var trail: Int
         var clock: UInt64
@@ -56,7 +56,7 @@ struct JointReplay {
         var mark: Mark
     }
 
-    /// How much the memory may hold: some hundred megabytes.
+    /// The maximum size of the dead-end cache, a few hundred megabytes.
     private static let memoryLimit = 30_000_000
 
     private let problem: JointProblem
@@ -66,13 +66,13 @@ struct JointReplay {
     private var cursor = Cursor()
     private var memo = PlaceMemory()
 
-    // Where the search stands.
+    // The current search state.
     private var keys: [ExactKey?]
     private var clock: UInt64
     private var isDone: [Bool]
     private var remaining: Int
     private var nextPinned = 0
-    /// All before these are done, of those by end and of those without a place.
+    /// All operations before these indices are done, in `byEnd` and `floating` respectively.
     private var ended = 0
     private var floatBase = 0
     private var usedOfClass: [UInt16]
@@ -95,7 +95,7 @@ struct JointReplay {
             !problem.classes.isEmpty || problem.floating.contains { problem.required[$0].isWrite }
     }
 
-    /// Searches until there is an answer.
+    /// Runs the search to completion.
     mutating func run() -> Result {
         skipDone()
         while remaining > 0 {
@@ -110,10 +110,10 @@ struct JointReplay {
 
     // MARK: Choices
 
-    /// When the first of the required operations that are not done returned: what was invoked later waits.
+    /// The earliest return time of a remaining required operation. Operations invoked later must wait.
     private var horizon: Int64 { problem.required[problem.byEnd[ended]].end }
 
-    /// Takes an operation that may come next, fits, and takes away no other choice.
+    /// Applies an eligible operation that rules out no other choice.
     private mutating func takeWithoutChoice() -> Bool {
         let horizon = horizon
         if nextPinned < problem.pinned.count {
@@ -137,7 +137,7 @@ struct JointReplay {
         return false
     }
 
-    /// Takes the next way that leads to where the search has not been.
+    /// Applies the next choice that leads to an unvisited state.
     private mutating func advance() -> Bool {
         if cursor.stage == 0 {
             let following = Cursor(stage: 1)
@@ -153,7 +153,7 @@ struct JointReplay {
         return false
     }
 
-    /// The next operation with a place, if its place comes next.
+    /// Returns the next operation with a known position, if it can be applied now.
     private func pinnedChoice() -> Choice? {
         guard nextPinned < problem.pinned.count else { return nil }
         let operation = problem.pinned[nextPinned]
@@ -170,15 +170,15 @@ struct JointReplay {
         }
     }
 
-    /// Whether somebody must make a revision among these.
+    /// Returns whether some write must create a revision in this range.
     private func isOwed(above lower: UInt64, through upper: UInt64) -> Bool {
         if problem.isDense { return lower < upper }
         let place = problem.owed.firstPlace(above: lower)
         return place < problem.owed.count && problem.owed[place] <= upper
     }
 
-    /// The revisions that a write may take that does not tell its own, before the next operation with a
-    /// place.
+    /// Returns the revisions available to a write without a reported revision, before the next operation with
+    /// a known position.
     private func freeRevisions() -> [UInt64] {
         var limit = UInt64.max
         if nextPinned < problem.pinned.count {
@@ -205,7 +205,7 @@ struct JointReplay {
         return revisions
     }
 
-    /// Moves the cursor on, and answers the way that it has passed.
+    /// Returns the next choice and advances the cursor.
     private mutating func nextChoice(_ revisions: [UInt64]) -> Choice? {
         let horizon = horizon
         while cursor.stage == 1 {
@@ -245,7 +245,8 @@ struct JointReplay {
 
     // MARK: Steps
 
-    /// Makes a step unless its end is known to lead nowhere. Without a cursor there is no need to know.
+    /// Applies a choice unless it leads to a known dead end. Forced choices have no cursor and skip the
+    /// check.
     private mutating func enter(_ choice: Choice, cursor: Cursor?) -> Bool {
         guard push(choice, cursor: cursor) else { return false }
         guard let cursor, choice.isBranch, memo.contains(place, used: usedOfClass) else { return true }
@@ -254,14 +255,14 @@ struct JointReplay {
         return false
     }
 
-    /// What tells the place where the search stands from others, but for the writes that were used up.
+    /// The fingerprint of the search state, excluding the optional writes used.
     private var place: Mark {
         var place = mark
         place.toggle(clock, kind: 0)
         return place
     }
 
-    /// Makes a step; false, with nothing changed, if it cannot be.
+    /// Applies a choice. Returns false and changes nothing if it is impossible.
     private mutating func push(_ choice: Choice, cursor: Cursor?) -> Bool {
         steps += 1
         let start = trail.count
@@ -307,7 +308,7 @@ struct JointReplay {
         case .optional(let group, let revision):
             let before = trail.count
             let option = problem.classes[group][Int(usedOfClass[group])]
-            // One that changes nothing is as good as none, unless its revision is needed.
+            // A write that changes nothing is pointless, unless its revision is needed.
             guard take(option.parts, option.transaction, at: revision) == true,
                 problem.isDense || trail.count > before
             else { return false }
@@ -315,7 +316,7 @@ struct JointReplay {
         }
     }
 
-    /// Answers whether anything was written; nil if it cannot have been.
+    /// Returns whether anything was written, or nil if the operation is impossible.
     private mutating func take(
         _ parts: [KeyPart], _ transaction: ExactTransaction?, at revision: UInt64
     ) -> Bool? {
@@ -349,7 +350,7 @@ struct JointReplay {
         mark.change(key, from: old, to: next)
     }
 
-    /// Whether the keys that a write leaves are those that were seen of its revision.
+    /// Returns whether the keys match all observations of this revision.
     private func isAsSeen(at revision: UInt64) -> Bool {
         var place = problem.sightings.firstPlace { $0.revision >= revision }
         while place < problem.sightings.count, problem.sightings[place].revision == revision {
@@ -390,7 +391,7 @@ struct JointReplay {
         }
     }
 
-    /// Goes back to the last place where there was another way; false if there is none.
+    /// Backtracks to the last state with an untried choice. Returns false if there is none.
     private mutating func backtrack() -> Bool {
         while let frame = frames.last {
             if frame.cursor != nil, frame.choice.isBranch { memo.insert(place, used: usedOfClass) }
@@ -403,7 +404,7 @@ struct JointReplay {
         return false
     }
 
-    /// Keeps what could not be passed where the search came furthest.
+    /// Records the blocking operation at the deepest point reached.
     private mutating func noteStuck() {
         let count = problem.required.count - remaining
         guard count > furthest else { return }

@@ -1,12 +1,12 @@
 import Primitives
 
-/// Two independent sums over what makes up a place of the search. Two places that differ have the same mark
-/// with a chance of one in 2^128.
+/// A fingerprint of a search state, made of two independent hashes. Different states collide with probability
+/// 2^-128.
 struct Mark: Hashable {
     private var one: UInt64 = 0
     private var other: UInt64 = 0
 
-    /// Adds a fact, or takes it out again.
+    /// Adds or removes a component.
     mutating func toggle(_ fact: UInt64, kind: UInt64) {
         one ^= mixed(fact &* 0x9E37_79B9_7F4A_7C15 &+ kind)
         other ^= mixed(mixed(fact) ^ (kind &+ 1) &* 0xD6E8_FEB8_6659_FD93)
@@ -27,23 +27,23 @@ extension ExactKey {
     }
 }
 
-/// The places from where a search found no way on, each with how many writes of unknown outcome were used up,
-/// by class. Whoever comes there with as many of each used up, or more, can go no further either.
+/// The search states that are dead ends, each with the number of optional writes used per class. Reaching the
+/// same state with at least as many of each class used is also a dead end.
 ///
-/// All classes count, also those that touch none of the keys that the search failed by: a write of theirs may
-/// make a revision that somebody must make, and with it let other writes be kept for later.
+/// All classes count, even those unrelated to the keys that caused the failure: one of their writes could
+/// fill a required revision and so save other writes for later.
 struct PlaceMemory {
     private struct Entry {
-        /// Those of which some were used up.
+        /// The classes with at least one write used.
         var classes: [Int32]
         var used: [UInt16]
     }
 
     private var places: [Mark: [Entry]] = [:]
-    /// How many numbers are kept, which is what the memory costs.
+    /// The number of stored integers, as a measure of memory use.
     private(set) var size = 0
 
-    /// Remembers a place that leads nowhere.
+    /// Records a dead end.
     mutating func insert(_ place: Mark, used: [UInt16]) {
         let classes = used.indices.filter { used[$0] > 0 }
         let entry = Entry(classes: classes.map { Int32($0) }, used: classes.map { used[$0] })
@@ -51,7 +51,7 @@ struct PlaceMemory {
         size += 2 * classes.count + 32
     }
 
-    /// Whether a place is known to lead nowhere.
+    /// Returns whether a state is a known dead end.
     func contains(_ place: Mark, used: [UInt16]) -> Bool {
         places[place]?.contains { entry in
             zip(entry.classes, entry.used).allSatisfy { used[Int($0)] >= $1 }

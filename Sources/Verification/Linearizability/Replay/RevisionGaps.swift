@@ -1,21 +1,21 @@
 import Primitives
 
-/// Looks, in a history of all who changed the store, for a revision that nobody can have made.
+/// Finds a revision that no operation could have created, in a history that includes all writers.
 ///
-/// Each revision that no answer claims must be that of a write of unknown outcome, and each of these has made
-/// one at most: a matching in a bipartite graph. A write can have made a revision if it is higher than those
-/// told before the write was invoked, and if its key was not seen to be unchanged then.
+/// Each unclaimed revision must belong to a write with an unknown outcome, and each such write creates at
+/// most one, so this is bipartite matching. A write could have created a revision if it is higher than all
+/// revisions reported before the write's invocation and the key was not observed unchanged at that revision.
 struct RevisionGaps {
-    /// The first revision that no answer claims, nil if there is none below those that were told.
+    /// The first unclaimed revision, or nil if there is none up to the highest reported one.
     let first: UInt64?
 
     private let history: History
     private let order: RevisionOrder
-    /// The highest revision that was told, and by whom.
+    /// The highest reported revision, and the operation that reported it.
     private let last: (revision: UInt64, id: Int)?
     private let slots: Slots
-    /// By key: spans of revisions in which it was seen to be unchanged, ascending by start; and for each the
-    /// highest end so far.
+    /// For each key, the revision ranges in which it was observed unchanged, sorted by start. Each `end` is
+    /// the running maximum.
     private var still: [[UInt8]: [(start: UInt64, end: UInt64)]] = [:]
 
     init(_ history: History, _ order: RevisionOrder) {
@@ -43,11 +43,11 @@ struct RevisionGaps {
         }
     }
 
-    /// What nobody can have made, taking one write by itself.
+    /// Finds a revision that no write could have created, considering each write independently.
     func finding() -> Finding? {
         guard let last else { return nil }
         let openWrites = history.operations.indices.filter { history.operations[$0].isOpenWrite }
-        // One more than can be explained is enough to know.
+        // One more gap than there are writes is enough to prove a violation.
         let gaps = slots.free(
             above: history.startRevision.rawValue, through: last.revision, limit: openWrites.count + 1)
         var matching = Matching(left: gaps.count, right: openWrites.count) { gap, write in
@@ -77,7 +77,7 @@ struct RevisionGaps {
         return low > 0 && spans[low - 1].end >= revision
     }
 
-    /// What to say of a revision that cannot be explained.
+    /// Returns the finding for an unexplained revision.
     func finding(_ revision: UInt64) -> Finding {
         var proof = last.map { [$0.id] } ?? []
         let neighbours = [
@@ -89,19 +89,20 @@ struct RevisionGaps {
         let open = history.operations.contains { $0.isOpenWrite }
         let labelled = history.operations.filter(\.isFailedWrite).prefix(5).map { "operation \($0.id)" }
         let reason =
-            "none of the operations can have made revision \(revision)"
-            + (open ? ", nor can the writes of unknown outcome account for all that nobody claims" : "")
-            + (labelled.isEmpty ? "" : "; labelled as not applied: \(labelled.joined(separator: ", "))")
+            "no operation could have created revision \(revision)"
+            + (open
+                ? ", and the writes with unknown outcomes cannot account for all unclaimed revisions" : "")
+            + (labelled.isEmpty ? "" : "; reported as not applied: \(labelled.joined(separator: ", "))")
         return Finding(kind: .gap, proof: Array(Set(proof)).sorted(), reason: reason)
     }
 }
 
-/// A greatest matching between two sides, by augmenting paths, searched breadth first.
+/// Maximum bipartite matching, using breadth-first search for augmenting paths.
 private struct Matching {
     private let left: Int
     private let right: Int
     private let isEdge: (Int, Int) -> Bool
-    /// By right vertex: its partner.
+    /// The partner of each right vertex.
     private var partner: [Int?]
 
     init(left: Int, right: Int, isEdge: @escaping (Int, Int) -> Bool) {
@@ -136,7 +137,7 @@ private struct Matching {
         return false
     }
 
-    /// Changes partners along the path that ends in `end`.
+    /// Flips the matching along the augmenting path that ends at `end`.
     private mutating func flip(_ end: Int, _ reachedFrom: [Int?], _ start: Int) {
         var other = end
         while let vertex = reachedFrom[other] {

@@ -1,22 +1,22 @@
 import Primitives
 
-/// What revisions and times say of the order, without looking at any value.
+/// The ordering constraints implied by revisions and times, ignoring values.
 struct RevisionOrder {
-    /// A write that told its revision.
+    /// A write that reported its revision.
     struct Write {
         var revision: UInt64
-        /// Its place in the history.
+        /// The write's index in the history.
         var operation: Int
     }
 
     private let history: History
-    /// Ascending by revision.
+    /// Sorted by revision.
     let writes: [Write]
-    /// By operation: the highest revision that anybody had told before it was invoked.
+    /// For each operation, the highest revision reported before it was invoked.
     let floors: [UInt64]
-    /// By operation: who told that.
+    /// For each operation, the index of the operation that reported its floor.
     private let floorTellers: [Int?]
-    /// By operation: the lowest revision of a write that was invoked after it had returned.
+    /// For each operation, the lowest revision of any write invoked after it returned.
     private let ceilings: [UInt64]
 
     init(_ history: History) {
@@ -31,8 +31,7 @@ struct RevisionOrder {
         writes.sort { ($0.revision, $0.operation) < ($1.revision, $1.operation) }
         self.writes = writes
 
-        // Operations are in the order of their invocation; those that overlap at one point of time do not
-        // precede each other.
+        // Operations are in invocation order. Two that share an instant are concurrent.
         let returned = operations.indices.filter { operations[$0].isAnswered }.sorted { a, b in
             (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
         }
@@ -69,8 +68,8 @@ struct RevisionOrder {
         self.ceilings = ceilings
     }
 
-    /// Where an operation stands in the order of revisions. In intervals a write at revision r is at 2r, and
-    /// what sees r at 2r + 1.
+    /// Returns an operation's position in revision order. In the interval, a write of revision r is at 2r and
+    /// a read of r at 2r + 1.
     func place(of index: Int) -> (ModelOperation.Place, Interval) {
         let operation = history.operations[index]
         if let revision = operation.writtenRevision?.rawValue {
@@ -95,13 +94,13 @@ struct RevisionOrder {
 
     // MARK: Findings
 
-    /// A revision that two writes claim, or that contradicts the order in time.
+    /// Finds a revision that two writes claim or that contradicts real-time order.
     func finding() -> Finding? {
         for (write, next) in zip(writes, writes.dropFirst()) where write.revision == next.revision {
             let ids = [write, next].map { history.operations[$0.operation].id }.sorted()
             return Finding(
                 kind: .duplicateRevision, culprit: ids[1], proof: ids,
-                reason: "operations \(ids[0]) and \(ids[1]) were both told that they made revision "
+                reason: "operations \(ids[0]) and \(ids[1]) both reported creating revision "
                     + "\(write.revision)")
         }
         for (index, operation) in history.operations.enumerated() {
@@ -115,32 +114,34 @@ struct RevisionOrder {
         var proof = [operation.id]
         if let teller = floorTellers[index] { proof.insert(history.operations[teller].id, at: 0) }
         let before =
-            floorTellers[index].map { "after operation \(history.operations[$0].id) had returned" }
+            floorTellers[index].map {
+                "after operation \(history.operations[$0].id) had returned from a store"
+            }
             ?? "in a store"
         if let revision = operation.writtenRevision?.rawValue {
             guard revision <= floor else { return nil }
             return Finding(
                 kind: .order, culprit: operation.id, proof: proof,
-                reason: "operation \(operation.id) was invoked \(before) that had reached revision \(floor), "
-                    + "and yet it made revision \(revision)")
+                reason: "operation \(operation.id) was invoked \(before) that had reached revision "
+                    + "\(floor), but it created revision \(revision)")
         }
         guard case .ok(_, let seen?) = operation.outcome else { return nil }
         if operation.action.freshness == .linearizable, seen.rawValue < floor {
             return Finding(
                 kind: .order, culprit: operation.id, proof: proof,
-                reason: "operation \(operation.id) was invoked \(before) that had reached revision \(floor), "
-                    + "and yet it saw only revision \(seen)")
+                reason: "operation \(operation.id) was invoked \(before) that had reached revision "
+                    + "\(floor), but it saw only revision \(seen)")
         }
         if let told = operation.toldRevisions.max(), told > seen {
             return Finding(
                 kind: .malformedAnswer, culprit: operation.id, proof: [operation.id],
-                reason: "operation \(operation.id) tells of revision \(told) although it says that it saw "
+                reason: "operation \(operation.id) reports revision \(told) although it claims to reflect "
                     + "only revision \(seen)")
         }
         return nil
     }
 
-    /// A revision that is told of two keys and that no operation can have given to both.
+    /// Finds a revision that is reported for two keys that no operation wrote together.
     func sharedRevision() -> Finding? {
         let owned = Set(writes.map(\.revision))
         var seen: [UInt64: (key: [UInt8], operation: Int)] = [:]
@@ -160,7 +161,7 @@ struct RevisionOrder {
                     kind: .duplicateRevision, culprit: operation.id,
                     proof: other.operation == operation.id
                         ? [operation.id] : [other.operation, operation.id],
-                    reason: "revision \(revision) is told both of key \(readable(other.key)) and of key "
+                    reason: "revision \(revision) is reported for both key \(readable(other.key)) and key "
                         + "\(readable(key)), which no operation wrote together")
             }
         }
@@ -169,7 +170,7 @@ struct RevisionOrder {
 }
 
 extension HistoryOperation {
-    /// The revisions of keys that the answer tells without having made them.
+    /// The key revisions that the operation observed but did not create.
     var sightedRevisions: [(key: [UInt8], revision: UInt64)] {
         guard case .ok(let answer, _) = outcome else { return [] }
         switch (action, answer) {

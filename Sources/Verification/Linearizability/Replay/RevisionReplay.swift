@@ -1,21 +1,21 @@
 import Primitives
 
-/// The checker that goes by revisions; see `checkRevisions`.
+/// The revision-based checker; see `checkRevisions`.
 ///
-/// The order of all operations is known but for three kinds: writes of unknown outcome, which are at some
-/// free revision or nowhere; refusals, which need not tell at which revision they were decided; and reads
-/// that do not tell it. So there is next to nothing to search for: it walks through the operations in the
-/// order of revisions, and puts in a write of unknown outcome where nothing else explains what was seen. It
-/// does so key by key first, which convicts sooner and explains better, and then for all keys together
-/// (`JointReplay`), which decides.
+/// Revisions fix the order of all operations except three kinds: writes with unknown outcomes, which take a
+/// free revision or none; rejections, which need not report a revision; and reads that report none. So little
+/// search is needed. The checker walks the operations in revision order and inserts a write with an unknown
+/// outcome where nothing else explains an observation. It first checks each key separately, which finds
+/// violations sooner and explains them better, and then all keys together (`JointReplay`), which is
+/// conclusive.
 struct RevisionReplay {
     private let history: History
     private let budget: Int
     private let only: Set<[UInt8]>?
-    /// Revisions that operations outside of this history have told to be theirs.
+    /// Revisions claimed by operations outside this history.
     private let taken: [UInt64]
 
-    /// With `only` nothing but the answers about these keys is looked at.
+    /// If `only` is set, responses about other keys are ignored.
     init(_ history: History, budget: Int, only: Set<[UInt8]>? = nil, taken: [UInt64] = []) {
         self.history = history
         self.budget = budget
@@ -23,7 +23,7 @@ struct RevisionReplay {
         self.taken = taken
     }
 
-    /// The verdict with the evidence made short.
+    /// Returns the verdict, with a shrunk counterexample.
     func verdict(shortening: Int) -> Verdict {
         switch finding() {
         case .fine: return .linearizable
@@ -47,16 +47,16 @@ struct RevisionReplay {
         }
     }
 
-    /// The verdict as it stands.
+    /// Returns the raw result.
     private func finding() -> CheckResult {
         if let finding = malformedAnswer(in: history) { return .violation(finding) }
         if let operation = history.operations.first(where: { $0.hasChanged && $0.writtenRevision == nil }) {
             return .undecided(
-                .noRevisions("operation \(operation.id) changed the store and does not tell its revision"))
+                .noRevisions("operation \(operation.id) changed the store but does not report its revision"))
         }
         let order = RevisionOrder(history)
         if let finding = order.finding() { return .violation(finding) }
-        // Most of what is wrong shows in one key, where it is found and explained sooner.
+        // Most violations show in a single key, where they are faster to find and explain.
         let answers = answers()
         if case .violation = answers { return answers }
         if let finding = order.sharedRevision() { return .violation(finding) }
@@ -68,7 +68,7 @@ struct RevisionReplay {
         return whole
     }
 
-    /// Evidence that needs no revisions, if it is short: sometimes it is easier to find.
+    /// Returns a minimal counterexample that does not rely on revisions, which is sometimes easier to find.
     private func plainEvidence(_ shortening: Int) -> Counterexample? {
         guard shortening > 0 else { return nil }
         let search = BlackBox(history, scope: .keys, budget: min(budget, trialBudget))
@@ -80,7 +80,7 @@ struct RevisionReplay {
 
     // MARK: All keys together
 
-    /// Judges a history whose writes need not tell their revisions, with the evidence made short.
+    /// Checks a history whose writes may not report revisions, and shrinks any counterexample.
     static func remainder(of history: History, budget: Int, shortening: Int) -> Verdict {
         if let finding = malformedAnswer(in: history) ?? RevisionOrder(history).finding() {
             return explained(history, finding, budget, shortening)
@@ -101,8 +101,8 @@ struct RevisionReplay {
         return .violation(explainer.counterexample())
     }
 
-    /// Whether some order explains every answer and every revision. This decides; what comes before it finds
-    /// most of what is wrong sooner, and explains it better.
+    /// Checks whether some order explains every response and revision. This check is conclusive; the earlier
+    /// ones find most violations sooner and explain them better.
     private static func whole(_ history: History, budget: Int) -> CheckResult {
         var replay = JointReplay(JointProblem(history, isDense: history.isExclusive), budget: budget)
         switch replay.run() {
@@ -119,7 +119,7 @@ struct RevisionReplay {
         }
     }
 
-    /// The revision that cannot be explained, if nothing were wrong with others writing, too.
+    /// Returns the unexplained revision, if the history would be valid with outside writers.
     private static func gap(_ history: History, budget: Int) -> Finding? {
         let gaps = RevisionGaps(history, RevisionOrder(history))
         guard let first = gaps.first else { return nil }
@@ -127,9 +127,9 @@ struct RevisionReplay {
         return replay.run() == .found ? gaps.finding(first) : nil
     }
 
-    // MARK: Key by key
+    // MARK: Per key
 
-    /// Whether every answer about a key is the one of its revision.
+    /// Checks that every response matches its key's state at its revision.
     private func answers() -> CheckResult {
         let compiled = Compiled(history, only: only)
         let order = RevisionOrder(history)
@@ -164,7 +164,7 @@ struct RevisionReplay {
 }
 
 extension HistoryOperation {
-    /// Whether it asks for one of these keys or was told of one.
+    /// Returns whether the request or the response involves one of `keys`.
     func concerns(_ keys: Set<[UInt8]>) -> Bool {
         switch action {
         case .list(let selection, _), .deleteRange(let selection): keys.contains(where: selection.contains)

@@ -1,12 +1,13 @@
-// Searching in sorted arrays.
+// Binary search in sorted arrays.
 
 extension [UInt64] {
-    /// The place of the first number above another, in ascending numbers.
+    /// Returns the index of the first element greater than `number`. The array must be sorted.
     func firstPlace(above number: UInt64) -> Int { firstPlace { $0 > number } }
 }
 
 extension Array {
-    /// The place of the first element that is so, where all behind it are so, too.
+    /// Returns the index of the first element that satisfies the predicate. All later elements must satisfy
+    /// it too.
     func firstPlace(where isSo: (Element) -> Bool) -> Int {
         var low = 0
         var high = count

@@ -1,13 +1,13 @@
 import Primitives
 
-/// The checker that believes nothing but times and values; see `checkLinearizability`.
+/// The checker that relies only on times and values; see `checkLinearizability`.
 struct BlackBox {
     private let history: History
     private let scope: SearchScope
     private let budget: Int
     private let only: Set<[UInt8]>?
 
-    /// With `only` nothing but these keys is looked at.
+    /// If `only` is set, other keys are ignored.
     init(_ history: History, scope: SearchScope, budget: Int, only: Set<[UInt8]>? = nil) {
         self.history = history
         self.scope = scope
@@ -15,7 +15,7 @@ struct BlackBox {
         self.only = only
     }
 
-    /// The verdict with the evidence made short.
+    /// Returns the verdict, with a shrunk counterexample.
     func verdict(shortening: Int) -> Verdict {
         switch finding() {
         case .fine: return .linearizable
@@ -31,16 +31,16 @@ struct BlackBox {
         }
     }
 
-    /// The verdict as it stands.
+    /// Returns the raw result.
     private func finding() -> CheckResult {
         if let finding = malformedAnswer(in: history) { return .violation(finding) }
-        // Most of what is wrong shows in one key, where it is found and explained sooner.
+        // Most violations show in a single key, where they are faster to find and explain.
         let answers = answers(.keys)
         if case .violation = answers { return answers }
         return scope == .keys ? answers : self.answers(.whole)
     }
 
-    /// Whether some order explains every answer.
+    /// Checks whether some order explains every response.
     private func answers(_ scope: SearchScope) -> CheckResult {
         let compiled = Compiled(history, only: only)
         let groups =
@@ -93,6 +93,6 @@ struct BlackBox {
 }
 
 extension KeyPart.Result {
-    /// Whether the operation certainly wrote the key.
+    /// Whether the operation definitely wrote the key.
     var isWritten: Bool { if case .done = self { true } else { false } }
 }

@@ -1,18 +1,19 @@
-/// A half of an operation that stands in an ``EventList``.
+/// The call and return times of an operation in an ``EventList``.
 struct Interval {
     var start: Int64
     var end: Int64
 }
 
-/// Calls and returns in the order of time, as a list from which operations are lifted and put back (Lowe,
-/// "Testing for linearizability", 2017). Ends meet as overlaps: at one time calls come before returns.
+/// A time-ordered linked list of calls and returns, from which operations can be lifted and restored (Lowe,
+/// "Testing for linearizability", 2017). At equal times calls come before returns, so touching intervals
+/// overlap.
 struct EventList {
-    /// The list is a ring: the head is both before the first node and after the last.
+    /// The sentinel node of the circular list.
     static let head: Int32 = 0
 
     private var next: [Int32]
     private var previous: [Int32]
-    /// By node: `operation << 1`, and 1 more for a return.
+    /// For each node, `operation << 1`, plus 1 for a return.
     private let contents: [Int32]
     private let times: [Int64]
     private let calls: [Int32]
@@ -49,7 +50,7 @@ struct EventList {
     func operation(_ node: Int32) -> Int { Int(contents[Int(node)] >> 1) }
     func time(_ node: Int32) -> Int64 { times[Int(node)] }
 
-    /// Takes both halves of an operation out.
+    /// Unlinks an operation's call and return.
     mutating func lift(_ operation: Int) {
         for node in [calls[operation], returns[operation]] {
             next[Int(previous[Int(node)])] = next[Int(node)]
@@ -57,7 +58,7 @@ struct EventList {
         }
     }
 
-    /// Undoes the last `lift` that was not undone.
+    /// Undoes the most recent outstanding `lift`.
     mutating func putBack(_ operation: Int) {
         for node in [returns[operation], calls[operation]] {
             next[Int(previous[Int(node)])] = node

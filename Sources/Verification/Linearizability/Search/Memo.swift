@@ -1,13 +1,12 @@
 import Primitives
 
-/// Remembers from where the search found no way on: the state, the required operations that were done, and
-/// the optional ones that were used up. Whoever comes to the same place with as many used up, or more, can go
-/// no further either.
+/// Memoizes dead ends of the search: the state, the completed required operations and the optional operations
+/// used. Reaching the same point with a superset of those optional operations is also a dead end.
 ///
-/// The required operations are ordered by their calls, so those done are all up to some place and few above
-/// it: only the words between are kept.
+/// Required operations are sorted by call time, so the completed set is a prefix plus a few more. Only the
+/// bitset words after the prefix are stored.
 struct Memo {
-    /// A set as the words from `first` on; words before are full, words behind empty.
+    /// A bitset stored from word `first` on. Earlier words are all ones and later words all zeros.
     struct Window {
         var first: Int
         var words: ArraySlice<UInt64>
@@ -19,24 +18,25 @@ struct Memo {
         var first: Int32
         var count: Int32
         var words: Int
-        /// The newest of the sets of optional operations, -1 if none was kept.
+        /// The arena offset of the newest set of optional operations, or -1 if there is none.
         var used: Int
     }
 
     private let usedCount: Int
     private var entries: [Entry] = []
-    /// Places in `entries`, counted from 1; a power of two in length, probed linearly.
+    /// A linear-probing hash table of 1-based indices into `entries`. Its length is a power of two.
     private var table = [UInt32](repeating: 0, count: 1024)
-    /// Windows, and sets of optional operations, each after the place of the next one of its entry.
+    /// Storage for windows and for sets of optional operations. Each set is preceded by the offset of its
+    /// entry's next set.
     private var arena: [UInt64] = []
 
-    /// For sets of `usedCount` words of optional operations.
+    /// `usedCount` is the number of words in a set of optional operations.
     init(usedCount: Int) { self.usedCount = usedCount }
 
-    /// How many places are remembered.
+    /// The number of memoized states.
     var count: Int { entries.count }
 
-    /// Remembers a place; false if it was known, or a better one.
+    /// Records a search state. Returns false if it, or one that dominates it, is already known.
     mutating func insert(_ state: Int32, hash: UInt64, done: Window, used: [UInt64]) -> Bool {
         if 2 * entries.count >= table.count { grow() }
         let hash = hash ^ mixed(UInt64(UInt32(bitPattern: state)))
@@ -65,7 +65,7 @@ struct Memo {
         return true
     }
 
-    /// False if a subset of `used` is there already.
+    /// Returns false if a subset of `used` is already stored.
     private mutating func add(_ used: [UInt64], to index: Int) -> Bool {
         var place = entries[index].used
         while place >= 0 {
@@ -94,7 +94,7 @@ struct Memo {
     }
 }
 
-/// Spreads the bits of a number (the finisher of SplitMix64).
+/// Mixes the bits of a number with the SplitMix64 finalizer.
 func mixed(_ number: UInt64) -> UInt64 {
     var generator = SeededGenerator(seed: number)
     return generator.next()

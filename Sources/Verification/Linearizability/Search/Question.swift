@@ -1,30 +1,30 @@
-// Makes questions to the search out of histories.
+// Builds search queries from histories.
 
-/// A model and a question about it, with where the operations came from.
+/// A model and a search problem, with the origin of each operation.
 struct Question {
     let core: ModelCore
     let keyCount: Int
     private(set) var problem: SearchProblem
-    /// By required and by optional operation: its place in the history.
+    /// The history index of each required and each optional operation.
     let required: [Int]
     let optional: [Int]
 
-    /// One operation of the question.
+    /// One operation of the query.
     struct Member {
         var source: Int
         var operation: ModelOperation
         var interval: Interval
     }
 
-    /// Puts a question. Optional members need only the start of their interval. With several keys there are
-    /// no slots.
+    /// Creates a query. Optional members use only the start of their interval. Multi-key queries have no
+    /// slots.
     init(
         required: [Member], optional: [Member], keyCount: Int, rules: KeyRules, slots: Slots?, budget: Int
     ) {
         let required = required.sorted { a, b in
             (a.interval.start, a.interval.end, a.source) < (b.interval.start, b.interval.end, b.source)
         }
-        // Equal actions of unknown outcome are interchangeable but for their start.
+        // Identical actions with unknown outcomes differ only in their start time.
         var classes: [[KeyPart.Key]: Int] = [:]
         var members: [[Member]] = []
         for member in optional {
@@ -51,14 +51,14 @@ struct Question {
         problem = SearchProblem(
             required: required.map(\.interval), optional: sorted.map(\.interval.start), classes: bounds,
             budget: budget, placeLimit: 1_000_000 / keyCount)
-        // A small question needs no help, and without it the operation that fails shows.
+        // A small query needs no pruning, and pruning would hide which operation fails.
         if keyCount == 1, required.count > 16 || sorted.count > 64 {
             problem.tokens = Tokens(
                 required: core.required.map { $0.parts[0] }, optional: core.optional.map { $0.parts[0] })
         }
     }
 
-    /// Searches, and answers how many steps it took, too.
+    /// Runs the search, and returns its result and step count.
     func ask() -> (result: SearchResult, steps: Int) {
         if keyCount == 1 {
             var search = Search(SoloModel(core: core, tokens: problem.tokens), problem)
@@ -70,7 +70,7 @@ struct Question {
 }
 
 extension KeyPart {
-    /// What makes two operations of unknown outcome equal.
+    /// The identity by which operations with unknown outcomes are grouped.
     struct Key: Hashable {
         var key: Int
         var action: Action
@@ -78,7 +78,8 @@ extension KeyPart {
 }
 
 extension Compiled {
-    /// Puts a question for each group of keys and sums the answers up. `name` is what asks, for people.
+    /// Runs a query for each group of keys and combines the results. `name` identifies the checker in
+    /// messages.
     func ask(
         _ groups: [[Int]], scope: SearchScope, budget: Int, name: String,
         _ question: (_ group: [Int], _ members: [Int]) -> Question
@@ -101,11 +102,11 @@ extension Compiled {
         return doubt.map { .undecided($0) } ?? .fine
     }
 
-    /// Each key by itself.
+    /// One group per key.
     var singleKeys: [[Int]] { keys.indices.map { [$0] } }
 
-    /// What of an operation concerns a group of keys, with keys as places in the group. What a transaction of
-    /// unknown outcome may do is apart, since other keys decide which of it happens.
+    /// Restricts an operation to a group of keys, renumbering the keys within the group. A transaction with
+    /// an unknown outcome becomes separate writes, because other keys decide which of them happen.
     func operations(_ index: Int, in group: [Int]) -> [ModelOperation] {
         var parts: [KeyPart] = []
         for var part in self.parts[index] {
@@ -120,7 +121,7 @@ extension Compiled {
         return [ModelOperation(parts: parts)]
     }
 
-    /// By group: the operations that concern it, ascending.
+    /// Returns the indices of the operations that involve each group, in ascending order.
     func members(of groups: [[Int]]) -> [[Int]] {
         var groupOfKey = [Int](repeating: 0, count: keys.count)
         for (place, group) in groups.enumerated() { for key in group { groupOfKey[key] = place } }

@@ -1,55 +1,53 @@
-// Wing and Gong's search for an order that explains everything, with Lowe's memory of what was tried, and
-// without recursion. What is added for histories with many unknown outcomes:
+// An iterative version of Wing and Gong's linearizability search, with Lowe's memoization. It adds the
+// following for histories with many unknown outcomes:
 //
-//  - Operations of unknown outcome are kept apart. They have no return, and an order may leave them out, so
-//    they are tried after all others; among equal ones only the first that was invoked is tried.
-//  - A place that was reached with fewer of them used up is better in every way than one with more of them:
-//    the memory keeps the smallest sets, and refuses all that contain one (see `Memo`).
-//  - An operation that never changes anything and fits is taken at once: whatever order there is, it is still
-//    one with the operation moved to here.
-//  - A value that somebody must see and nobody can write again is not overwritten (see `Tokens`).
+//  - Operations with unknown outcomes have no return and are optional, so they are tried last. Of identical
+//    ones, only the earliest invoked is tried.
+//  - A state reached with fewer optional operations dominates one reached with more, so the memo rejects
+//    supersets of a known set (see `Memo`).
+//  - A read-only operation that fits is applied immediately, because any valid order stays valid with the
+//    operation moved there.
+//  - A value that must still be observed and cannot be written again is not overwritten (see `ValueTokens`).
 
 import Primitives
 
-/// A question to the search.
+/// The input to the search.
 struct SearchProblem {
-    /// By required operation, ascending by start.
+    /// The intervals of the required operations, sorted by start.
     var required: [Interval]
-    /// By optional operation: when it was invoked. Those of a class are neighbours, ascending by this.
+    /// The invocation time of each optional operation. Members of a class are adjacent and sorted by it.
     var optional: [Int64] = []
-    /// Where each class begins, and the number of optional operations at the end. Members of a class are
-    /// interchangeable but for their start.
+    /// The start index of each class, followed by the number of optional operations. Members of a class
+    /// differ only in start time.
     var classes: [Int] = [0]
     var tokens: Tokens?
-    /// How many steps may be tried.
+    /// The maximum number of steps.
     var budget: Int
-    /// How many places may be remembered: some hundreds of bytes each, and more with many keys.
+    /// The maximum number of memoized states. Each takes a few hundred bytes, or more with many keys.
     var placeLimit = 1_000_000
 }
 
-/// What the search found.
 enum SearchResult: Equatable {
-    /// An order that explains everything.
+    /// A valid linearization.
     case found([SearchChoice])
-    /// There is none. `stuck` is the required operation that nothing got past, `reached` the order that came
-    /// furthest, up to there.
+    /// No linearization exists. `stuck` is the required operation that the search could not get past, and
+    /// `reached` is the longest valid prefix.
     case impossible(stuck: Int, reached: [SearchChoice])
-    /// The budget was used up.
+    /// The budget ran out.
     case exhausted
 }
 
-/// A step of an order.
+/// One step of a linearization.
 enum SearchChoice: Equatable {
     case required(Int)
     case optional(Int)
 }
 
-/// One search.
 struct Search<Model: SearchModel> {
     private struct Frame {
         var choice: SearchChoice
         var state: Int32
-        /// Where to go on if this leads nowhere; nil: there was no other choice.
+        /// Where to resume after backtracking, or nil if there was no alternative.
         var cursor: Cursor?
         var hash: UInt64
         var base: Int
@@ -75,16 +73,16 @@ struct Search<Model: SearchModel> {
     private(set) var steps = 0
     private var remaining: Int
 
-    // Where the search stands.
+    // The current search state.
     private var state: Int32 = 0
     private var hash: UInt64 = 0
     private var done: [UInt64]
-    /// All required operations below are done, and none above `top`.
+    /// All required operations below `base` are done, and none above `top`.
     private var base = 0
     private var top = -1
     private var used: [UInt64]
     private var usedOfClass: [Int]
-    /// By token: how many operations that are not done need it, and how many can make it.
+    /// For each token, the number of remaining operations that require it and that can produce it.
     private var needed: [Int]
     private var makers: [Int]
 
@@ -112,7 +110,7 @@ struct Search<Model: SearchModel> {
         }
     }
 
-    /// Searches until there is an answer.
+    /// Runs the search to completion.
     mutating func run() -> SearchResult {
         while remaining > 0 {
             if steps > problem.budget || memo.count > problem.placeLimit { return .exhausted }
@@ -126,7 +124,7 @@ struct Search<Model: SearchModel> {
 
     // MARK: Choices
 
-    /// Takes an operation that may come next, fits, and changes nothing.
+    /// Applies an eligible read-only operation, if there is one.
     private mutating func takeObserver() -> Bool {
         var node = list.node(after: EventList.head)
         while !list.isReturn(node) {
@@ -143,7 +141,7 @@ struct Search<Model: SearchModel> {
         return false
     }
 
-    /// Takes the next choice that leads to where the search has not been.
+    /// Applies the next choice that leads to an unvisited state.
     private mutating func advance() -> Bool {
         var node = list.node(after: EventList.head)
         if case .required(let place) = cursor { node = place }
@@ -191,7 +189,7 @@ struct Search<Model: SearchModel> {
 
     // MARK: Steps
 
-    /// Makes a step unless its end is known to lead nowhere. Without a cursor there is no need to know.
+    /// Applies a choice unless it leads to a known dead end. Forced choices have no cursor and skip the memo.
     private mutating func enter(_ choice: SearchChoice, _ next: Model.State, cursor: Cursor?) -> Bool {
         let from = model.token(of: states[Int(state)])
         push(choice, code(of: next), cursor: cursor)
@@ -233,7 +231,7 @@ struct Search<Model: SearchModel> {
         }
     }
 
-    /// Undoes the last step and leaves the cursor of before.
+    /// Undoes the last step without restoring the cursor.
     private mutating func pop() {
         let frame = frames.removeLast()
         state = frame.state
@@ -252,7 +250,7 @@ struct Search<Model: SearchModel> {
         }
     }
 
-    /// Goes back to the last place where there was another choice; false if there is none.
+    /// Backtracks to the last state with an untried choice. Returns false if there is none.
     private mutating func backtrack() -> Bool {
         while let frame = frames.last {
             pop()
@@ -285,7 +283,7 @@ struct Search<Model: SearchModel> {
         }
     }
 
-    /// Keeps the furthest that the search came, and what it could not get past there.
+    /// Records the deepest point reached and the operation that blocked the search there.
     private mutating func noteStuck() {
         let count = problem.required.count - remaining
         guard count > reachedCount else { return }

@@ -7,61 +7,61 @@ import Store
 extension Mark {
     static let coordination: [Mark: String] = [
         .leaseRenewed: "lease renewed",
-        .leaseExpired: "lease that expired",
-        .leaseExpiredWithKeys: "lease that expired, and keys with it",
-        .leaseExpiredInLaterTerm: "lease that expired in a later term than it was renewed in",
-        .leaseRenewalTooLate: "renewal that came after the lease had expired",
-        .leasesExpiredTogether: "two leases that one firing has ended",
-        .firingHitNothing: "firing of a timer that had been ended or prolonged meanwhile",
-        .firingOfDeposedLeader: "firing that was committed when a later leader was elected",
-        .timeLeftRecorded: "how much is left of a timer, put in the log",
+        .leaseExpired: "lease expired",
+        .leaseExpiredWithKeys: "lease expired with keys attached",
+        .leaseExpiredInLaterTerm: "lease expired in a later term than its last renewal",
+        .leaseRenewalTooLate: "renewal arrived after the lease had expired",
+        .leasesExpiredTogether: "two leases expired by one timer command",
+        .firingHitNothing: "timer fired after it had been cancelled or extended",
+        .firingOfDeposedLeader: "timer command of a deposed leader committed",
+        .timeLeftRecorded: "remaining time of a timer recorded in the log",
         .seatReadersTogether: "lock held by two readers",
-        .seatReaderBehindWriter: "reader that waits, behind a writer, for a lock that readers hold",
-        .seatWaiterLetIn: "somebody let in who had waited",
-        .seatWaiterLetInLaterTerm: "somebody let in in a later term than the wait began in",
-        .seatTakenOver: "somebody let in since another one's lease expired",
-        .seatClosedByDelay: "lock kept closed after a lease expired",
-        .seatWaitTimedOut: "wait that was over before anybody was let in",
-        .seatLeaseEndedWaiting: "lease that ended while its holder waited",
-        .seatWaiterAbandoned: "place in a queue given up, since the client was gone",
-        .seatHoldAbandoned: "hold given back, since the client was gone",
-        .seatReleasedAgain: "release of what was not held any more",
-        .seatCandidateOvertook: "candidate of a higher priority elected before one that waited longer",
-        .seatPermitsShared: "semaphore held by two",
-        .waitersInSnapshot: "snapshot of the leader with somebody who waits in it",
-        .waitersAfterStart: "start from a state in which somebody waits",
-        .messageRedelivered: "message handed out again",
-        .messageRedeliveredLaterTerm: "message handed out again in a later term",
-        .messageDied: "message handed out from the queue of the dead",
-        .messageAcknowledgedTooLate: "acknowledgement that came when the message was another's, or nobody's",
-        .messageNeverSeen: "messages that came back, since the client was gone",
-        .messageRepeated: "message that was enqueued before, by its dedupe id",
-        .onceReplayed: "request that had been carried out before, by its idempotency key",
-        .onceReplayedElsewhere: "request that had been carried out for another node, likewise",
-        .onceReplayedLaterTerm: "request that had been carried out in an earlier term, likewise",
-        .onceReused: "idempotency key of another request",
-        .cancelledInTime: "request cancelled before it came",
-        .cancelledTooLate: "request that was to be cancelled and had been carried out",
-        .cancelledCame: "request that came after it had been cancelled",
+        .seatReaderBehindWriter: "reader queued behind a writer for a lock that readers hold",
+        .seatWaiterLetIn: "lock granted to a waiter",
+        .seatWaiterLetInLaterTerm: "lock granted in a later term than the wait began in",
+        .seatTakenOver: "lock granted because the holder's lease expired",
+        .seatClosedByDelay: "lock blocked by its lock delay after a lease expired",
+        .seatWaitTimedOut: "wait for a lock timed out",
+        .seatLeaseEndedWaiting: "waiter's lease ended while it was queued",
+        .seatWaiterAbandoned: "waiter removed because its client disconnected",
+        .seatHoldAbandoned: "lock released because its client disconnected",
+        .seatReleasedAgain: "release of a lock that was no longer held",
+        .seatCandidateOvertook: "higher-priority candidate elected before one that had waited longer",
+        .seatPermitsShared: "semaphore with two holders",
+        .waitersInSnapshot: "leader's snapshot contains waiters",
+        .waitersAfterStart: "node started from a state with waiters",
+        .messageRedelivered: "message redelivered",
+        .messageRedeliveredLaterTerm: "message redelivered in a later term",
+        .messageDied: "message delivered from the dead-letter queue",
+        .messageAcknowledgedTooLate: "acknowledgement arrived after its receipt had expired",
+        .messageNeverSeen: "messages requeued because their client disconnected",
+        .messageRepeated: "duplicate message detected by its dedupe id",
+        .onceReplayed: "retry detected by its idempotency key",
+        .onceReplayedElsewhere: "retry of a request that was first sent to another node",
+        .onceReplayedLaterTerm: "retry of a request that was applied in an earlier term",
+        .onceReused: "idempotency key reused for a different request",
+        .cancelledInTime: "request cancelled before it arrived",
+        .cancelledTooLate: "cancellation of a request that was already applied",
+        .cancelledCame: "request arrived after it had been cancelled",
     ]
 }
 
-/// Marks about leases, locks, queues and what comes of requests.
+/// Counts coverage marks for leases, locks, queues and request outcomes.
 final class CoordinationMarks: FactListener {
     let facts: FactKinds = [.grown, .elected, .checkpoints, .started]
     private let book: MarkBook
     private var lastElected = Term.zero
-    /// In which term each lease was renewed last.
+    /// The term of each lease's last renewal.
     private var renewed: [String: Term] = [:]
     private var expired: Set<String> = []
     private var waiting: [RequestID: Term] = [:]
     private var received: [UInt64: Term] = [:]
-    /// Requests that messages were handed to.
+    /// The requests that received messages.
     private var receivers: Set<RequestID> = []
     private var done: [RequestID: Term] = [:]
     private var leases: [Lease] = []
     private var seats: [CoordinationGhost.Seat] = []
-    /// How many keys were under leases after the entry before.
+    /// The number of leased keys after the previous entry.
     private var leasedKeys = 0
 
     init(_ book: MarkBook) { self.book = book }

@@ -6,55 +6,55 @@ import Replication
 extension Mark {
     static let elections: [Mark: String] = [
         .voteDeniedStaleLog: "vote denied: the candidate's log is behind",
-        .voteDeniedAlreadyVoted: "vote denied: given to another candidate in this term",
-        .voteDeniedLeaderKnown: "vote denied: the term has a leader already",
-        .voteRepeated: "vote given again to the same candidate, who has asked twice",
-        .voteRequestOfOldTerm: "candidate told that its term is past",
+        .voteDeniedAlreadyVoted: "vote denied: already voted for another candidate in this term",
+        .voteDeniedLeaderKnown: "vote denied: the term already has a leader",
+        .voteRepeated: "vote granted again on a duplicate request from the same candidate",
+        .voteRequestOfOldTerm: "vote request rejected because its term is stale",
         .voteRequestIgnored:
-            "request for a vote in a later term ignored, because a leader was heard just now",
-        .voteAgainstLivingLeader: "vote given although a leader was heard just now: it hands over",
-        .preVoteDeniedLiveLeader: "pre-vote denied: a leader was heard just now",
+            "vote request for a later term ignored because of recent leader contact",
+        .voteAgainstLivingLeader: "vote granted for a transfer despite recent leader contact",
+        .preVoteDeniedLiveLeader: "pre-vote denied: recent leader contact",
         .preVoteDeniedStaleLog: "pre-vote denied: the candidate's log is behind",
-        .preVoteDeniedOldTerm: "pre-vote denied: the term it would open is past",
+        .preVoteDeniedOldTerm: "pre-vote denied: the proposed term is stale",
         .preVoteGrantedByLeaderless: "pre-vote granted by a node without a leader",
-        .preVoteGrantLate: "grant of a pre-vote came when it was of no use any more",
-        .preVoteLost: "pre-candidate gave way",
-        .preCandidateHeardLeader: "pre-candidate heard the leader of its term again, and no term was lost",
-        .preCandidateBeatenByTerm: "pre-candidate heard of a later term",
-        .electionSplit: "candidate without a majority in time",
-        .electionLost: "candidate refused by a majority",
-        .candidateBeatenByAppend: "candidate heard the leader of its own term",
-        .candidateBeatenByTerm: "candidate heard of a later term",
-        .candidateDied: "candidate died in the middle of its election",
-        .voteOnItsWayAtDeath: "node died while a vote was on its way to the disk",
-        .checkQuorumStepDown: "leader stepped down because it heard no quorum",
+        .preVoteGrantLate: "pre-vote grant arrived too late",
+        .preVoteLost: "pre-candidate lost its pre-vote",
+        .preCandidateHeardLeader: "pre-candidate heard from its leader again, without a term change",
+        .preCandidateBeatenByTerm: "pre-candidate saw a later term",
+        .electionSplit: "candidate timed out without a majority",
+        .electionLost: "candidate rejected by a majority",
+        .candidateBeatenByAppend: "candidate heard from the leader of its own term",
+        .candidateBeatenByTerm: "candidate saw a later term",
+        .candidateDied: "candidate crashed during its election",
+        .voteOnItsWayAtDeath: "node crashed before its vote was durable",
+        .checkQuorumStepDown: "leader stepped down because it lost contact with a quorum",
         .leaderDeposedByTerm: "leader stepped down because of a later term",
-        .leaderDeposedByLeader: "leader met the leader of a later term",
-        .electionByTimeout: "pre-vote begun because no leader was heard",
-        .electionByDisconnect: "pre-vote begun because the leader's connections closed",
-        .electionByTransfer: "election begun because the leader hands over",
-        .leaderElectedAgain: "leader elected again, in a later term, without having died",
-        .leaderElectedAfterRestart: "former leader elected again after a restart",
-        .electedWithUncommitted: "leader elected whose log goes on beyond what is committed",
+        .leaderDeposedByLeader: "leader heard from the leader of a later term",
+        .electionByTimeout: "pre-vote started by an election timeout",
+        .electionByDisconnect: "pre-vote started because the leader's connections closed",
+        .electionByTransfer: "election started by a leadership transfer",
+        .leaderElectedAgain: "leader re-elected in a later term without a restart",
+        .leaderElectedAfterRestart: "former leader re-elected after a restart",
+        .electedWithUncommitted: "leader elected with uncommitted entries in its log",
         .electedByBareQuorum: "leader elected by exactly a majority",
-        .electedBesideLeader: "leader elected while a former one still thinks it leads",
-        .electedBesidePausedLeader: "leader elected while a former one stands still",
+        .electedBesideLeader: "leader elected while a former leader has not stepped down",
+        .electedBesidePausedLeader: "leader elected while a former leader is paused",
         .termsWithoutLeader: "three or more terms without a leader",
-        .termSkipped: "node heard of a term more than one beyond its own",
+        .termSkipped: "node saw a term more than one ahead of its own",
         .allVotedForOne: "leader elected by all voters",
-        .termRememberedAfterRestart: "vote given in a former life denied to another candidate",
+        .termRememberedAfterRestart: "vote denied because of a vote cast before a restart",
     ]
 }
 
-/// Marks about elections.
+/// Counts coverage marks for elections.
 final class ElectionMarks: FactListener {
     let facts: FactKinds = [.receivedVote, .sentVote, .client, .elected, .died, .turned, .started]
     private let book: MarkBook
     private var lastLeader: (node: Int, life: Int, term: Term)?
-    /// The request for a vote that each node (first number) has last had of another.
+    /// The last vote request that each node received, by receiver and candidate.
     private var asked: [Int: [NodeID: (term: Term, last: LogPosition)]] = [:]
     private var ignored: (node: Int, term: Term)?
-    /// The vote and its term with which a node has started.
+    /// The term and vote with which each node started.
     private var restartVotes: [Int: (term: Term, vote: NodeID)] = [:]
 
     init(_ book: MarkBook) { self.book = book }

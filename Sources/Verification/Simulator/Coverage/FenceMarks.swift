@@ -6,42 +6,45 @@ import Store
 
 extension Mark {
     static let fences: [Mark: String] = [
-        .onceParkedWithOriginal: "request sent again that waits in the state: the repeat waits with it",
-        .onceParkedElsewhere: "repeat that waits on another node than the original",
-        .onceToldEndOfWait: "repeat that is told how a request ended that had to wait",
-        .fencePassed: "write behind a fence that is current",
-        .fencesPassedTogether: "write behind several fences that are all current",
-        .fenceStaleHeldByOther: "write refused by its fence, since another holds the thing",
-        .fenceStaleHeldByNobody: "write refused by its fence, since nobody holds the thing any more",
-        .fenceStaleOnTheWay: "write refused by a fence that was current when the client asked",
-        .fencedRepeatedWhenStale: "fenced write told its first outcome, though its fence is stale by now",
-        .barrierReleased: "party that waited at a barrier let go by the last one",
-        .barrierBroken: "party that waited at a barrier which a lease's end broke",
-        .barrierRefusedBroken: "party that came to a broken barrier",
-        .barrierReset: "party that waited at a barrier which was reset",
-        .barrierWaitTimedOut: "party that has waited for too long, and counts",
-        .barrierArrivedTwice: "party that arrived again while it waited",
-        .barrierLeftTogether: "party that waited until all had left",
-        .barrierPartyGone: "arrival taken back, since the client was gone",
-        .cancelledCameAfterRestore: "cancelled request that came to a state read from a checkpoint since",
+        .onceParkedWithOriginal: "retry waits together with its original request, which is still waiting",
+        .onceParkedElsewhere: "retry waits on a different node than the original request",
+        .onceToldEndOfWait: "retry receives the final outcome of a request that had to wait",
+        .fencePassed: "write with a current fencing token",
+        .fencesPassedTogether: "write with several fencing tokens, all current",
+        .fenceStaleHeldByOther: "fenced write rejected: another client holds the lock",
+        .fenceStaleHeldByNobody: "fenced write rejected: the lock is no longer held",
+        .fenceStaleOnTheWay: "fenced write rejected: its token became stale in flight",
+        .fencedRepeatedWhenStale:
+            "retry of a fenced write returns the first outcome, although the token is now stale",
+        .barrierReleased: "party waiting at a barrier released by the last arrival",
+        .barrierBroken: "party waiting at a barrier that broke because a lease ended",
+        .barrierRefusedBroken: "party arrived at a broken barrier",
+        .barrierReset: "party waiting at a barrier that was reset",
+        .barrierWaitTimedOut: "party's wait timed out, and its arrival still counts",
+        .barrierArrivedTwice: "party arrived again while it was waiting",
+        .barrierLeftTogether: "party waited until all had left",
+        .barrierPartyGone: "arrival withdrawn because the client disconnected",
+        .cancelledCameAfterRestore:
+            "cancelled request arrived after the state was restored from a checkpoint",
     ]
 }
 
-/// Marks about fences, barriers, and requests that are sent again while they wait.
+/// Counts coverage marks for fencing tokens, barriers and retries of waiting requests.
 final class FenceMarks: FactListener {
     let facts: FactKinds = [.grown, .returned, .checkpoints, .started]
     private let book: MarkBook
     private var held: Set<Fence> = []
-    /// When each token was given up, as far as is known.
+    /// The time at which each token was released, if known.
     private var ended: [Fence: Instant] = [:]
-    /// Requests that waited, and have come to their end.
+    /// The requests whose wait has ended.
     private var settled: Set<RequestID> = []
-    /// How many parties are counted at barriers.
+    /// The number of parties that have arrived at barriers.
     private var parties = 0
-    /// Where the last request was cancelled by its id, and between what such requests came after that.
+    /// The index of the last cancellation by request id. `lateArrivals` has the indexes of the cancellation
+    /// and of the arrival for each request that arrived after it was cancelled.
     private var cancelledAt: LogIndex?
     private var came: [(cancelled: LogIndex, index: LogIndex)] = []
-    /// Where states stood that were read from checkpoints.
+    /// The applied indexes of the states that were restored from checkpoints.
     private var restored: [LogIndex] = []
 
     init(_ book: MarkBook) { self.book = book }

@@ -5,60 +5,60 @@ import Replication
 
 extension Mark {
     static let logs: [Mark: String] = [
-        .conflictTruncatedOne: "follower removed one entry that conflicts with the leader's",
-        .conflictTruncatedMany: "follower removed three or more entries that conflict with the leader's",
-        .truncatedAfterRestart: "follower removed an entry that it had found after a restart",
-        .truncatedBeforeDurable: "follower removed an entry that was still on its way to the disk",
-        .truncatedDurable: "follower removed an entry that was durable",
-        .truncatedOwnEntries: "former leader removed entries that it had made itself",
+        .conflictTruncatedOne: "follower truncated one conflicting entry",
+        .conflictTruncatedMany: "follower truncated three or more conflicting entries",
+        .truncatedAfterRestart: "follower truncated an entry that it had recovered at a restart",
+        .truncatedBeforeDurable: "follower truncated an entry that was not yet durable",
+        .truncatedDurable: "follower truncated a durable entry",
+        .truncatedOwnEntries: "former leader truncated entries of its own term",
         .oldTermCommitted: "leader committed entries of an earlier term with one of its own",
-        .oldTermCommittedByNoop: "leader committed entries of an earlier term with its opening entry alone",
-        .commitWithoutOwnDisk: "leader committed what was not durable on its own disk",
+        .oldTermCommittedByNoop: "leader committed entries of an earlier term with only its no-op entry",
+        .commitWithoutOwnDisk: "leader committed entries that were not durable on its own disk",
         .commitByHeartbeat: "follower learned of a commit from a heartbeat",
-        .commitJump: "commit index moved by ten or more at once",
-        .appendRepeated: "append whose entries were all there already",
-        .appendOverlaps: "append of which the first entries were there already",
-        .appendOfOldTerm: "append of a leader of an earlier term",
-        .appendBeyondLog: "append that begins beyond the follower's log",
-        .appendConflictsBefore: "append that does not fit the entry before it",
+        .commitJump: "commit index advanced by ten or more at once",
+        .appendRepeated: "append whose entries were all in the log already",
+        .appendOverlaps: "append whose first entries were in the log already",
+        .appendOfOldTerm: "append from the leader of an earlier term",
+        .appendBeyondLog: "append that begins after the end of the follower's log",
+        .appendConflictsBefore: "append whose previous entry does not match",
         .appendBelowCommit: "append that begins below the follower's commit index",
-        .appendReordered: "append that came after a later one of the same leader",
-        .matchLate: "answer to an append that says less than is known",
-        .matchRepeated: "answer to an append that says what is known",
-        .rejectionLate: "rejection of an append came when more was known to match",
-        .answerOfOldTerm: "answer to an append of an earlier term",
-        .answerToFormerLeader: "answer to an append came when its sender led no more",
+        .appendReordered: "append arrived after a later one from the same leader",
+        .matchLate: "append response with a lower match index than already known",
+        .matchRepeated: "append response with the match index already known",
+        .rejectionLate: "append rejection arrived after a later match was known",
+        .answerOfOldTerm: "append response from an earlier term",
+        .answerToFormerLeader: "append response arrived after the leader had stepped down",
         .backOffSkips: "follower's rejection skipped several entries at once",
         .backOffSkipsTerm: "follower's rejection skipped a whole term",
-        .entriesReadBack: "entries for a follower read back from the disk",
+        .entriesReadBack: "entries for a follower read back from disk",
         .readBackGone: "entries for a follower were no longer in the log",
-        .readBackCut: "entries read back were fewer than asked for",
-        .followerShortened: "follower had a longer log than the leader, and has a shorter one now",
-        .followerFarBehind: "leader met a follower twenty or more entries behind",
+        .readBackCut: "fewer entries read back than requested",
+        .followerShortened: "follower's log became shorter by truncation",
+        .followerFarBehind: "follower twenty or more entries behind the leader",
         .bigPersist: "eight or more entries persisted at once",
         .termsInOnePersist: "entries of several terms persisted at once",
-        .threePersistsOnTheirWay: "three or more persists on their way to the disk",
-        .applyPutOff: "committed entries left for the next turn",
-        .leaderDiedWithUncommitted: "leader died with entries that were not committed",
-        .leaderDiedWithCommitted: "leader died after a commit that no follower had heard of",
-        .uncommittedSurvived: "entry of a former leader was committed though it had died before",
-        .peerGaveUp: "request to a peer failed while leading",
-        .staleLeaderTold: "former leader told of the later term by the node it wrote to",
+        .threePersistsOnTheirWay: "three or more persists in flight",
+        .applyPutOff: "applying committed entries deferred to the next turn",
+        .leaderDiedWithUncommitted: "leader crashed with uncommitted entries",
+        .leaderDiedWithCommitted: "leader crashed before any follower knew of its last commit",
+        .uncommittedSurvived: "uncommitted entry of a crashed leader committed later",
+        .peerGaveUp: "leader's request to a peer failed",
+        .staleLeaderTold: "stale leader learned of a later term from a heartbeat response",
     ]
 }
 
-/// Marks about logs and commitment.
+/// Counts coverage marks for log replication and commits.
 final class LogMarks: FactListener {
     let facts: FactKinds = [
         .logged, .receivedLog, .receivedHeartbeat, .sentLog, .sentHeartbeat, .committed, .grown, .turned,
         .event, .asks, .started, .died, .elected,
     ]
     private let book: MarkBook
-    /// The end of the log that a node has found after a start.
+    /// The last log index that each node recovered at its start.
     private var found: [Int: LogIndex] = [:]
-    /// By leader: the term, and the greatest match that each follower has answered.
+    /// For each leader, its term and the highest match index that each follower has reported.
     private var matches: [Int: (term: Term, by: [NodeID: LogIndex])] = [:]
-    /// By follower: the end of the latest append, and its sender's term.
+    /// For each follower, the sender's term and the last index of the latest append.
     private var appends: [Int: (term: Term, end: LogIndex)] = [:]
     private var heartbeat: Int?
     private var append: Int?
@@ -162,7 +162,7 @@ final class LogMarks: FactListener {
             book.hit(.backOffSkips, if: skipped >= 3)
             book.hit(.backOffSkipsTerm, if: response.previous.term.rawValue > hint.term.rawValue + 1)
         case .heartbeatResponse(let round):
-            // The answer to what comes from a former leader has the round 0 and a later term.
+            // The response to a stale leader's heartbeat has round 0 and a later term.
             book.hit(.staleLeaderTold, if: round == 0 && node.now.leader != message.to)
         default: break
         }
@@ -182,7 +182,7 @@ final class LogMarks: FactListener {
         let (first, last) = (chronicle.ledger.term(at: from), chronicle.ledger.term(at: upTo))
         if let first, let last, first < last {
             let previous = chronicle.ledger.term(at: upTo.previous)
-            // Entries of an earlier term that are more than its opening one.
+            // Entries of an earlier term are committed together with one of the current term.
             book.hit(.oldTermCommitted)
             book.hit(.oldTermCommittedByNoop, if: previous != last)
         }

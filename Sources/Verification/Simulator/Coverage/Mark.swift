@@ -1,7 +1,7 @@
-/// A rare state that a simulated cluster can come into: as long as each is reached now and then, what
-/// could go wrong there is tried. What each name means says ``words``.
+/// A rare state that a simulated cluster can reach. Counting these states shows that the simulation exercises
+/// the code paths where bugs could hide. ``summary`` describes each one.
 public enum Mark: Int, CaseIterable, Sendable {
-    // MARK: Of elections
+    // MARK: Elections
 
     case voteDeniedStaleLog
     case voteDeniedAlreadyVoted
@@ -41,7 +41,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case allVotedForOne
     case termRememberedAfterRestart
 
-    // MARK: Of members
+    // MARK: Membership
 
     case membersJoint
     case membersRemovedFromLog
@@ -56,7 +56,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case removedToldAgain
     case foundersGone
 
-    // MARK: Of logs and commitment
+    // MARK: Log replication and commits
 
     case conflictTruncatedOne
     case conflictTruncatedMany
@@ -98,7 +98,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case peerGaveUp
     case staleLeaderTold
 
-    // MARK: Of checkpoints and snapshots
+    // MARK: Checkpoints and snapshots
 
     case snapshotOffered
     case snapshotOfferedAgain
@@ -135,7 +135,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case checkpointReplaced
     case appliedByInstall
 
-    // MARK: Of writes
+    // MARK: Writes
 
     case writeForwarded
     case writeResent
@@ -168,7 +168,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case historyCompactedByCommand
     case commitTimeHeld
 
-    // MARK: Of transactions
+    // MARK: Transactions
 
     case transactionThen
     case transactionElse
@@ -193,7 +193,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case transactionResent
     case transactionByAnotherTerm
 
-    // MARK: Of leases, locks, queues, and what comes of requests
+    // MARK: Leases, locks, queues and request outcomes
 
     case leaseRenewed
     case leaseExpired
@@ -251,7 +251,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case cancelledCame
     case cancelledCameAfterRestore
 
-    // MARK: Of work and logged messages
+    // MARK: Tasks, jobs, groups and logged messages
 
     case taskClaimTimedOut
     case taskClaimTimedOutLaterTerm
@@ -287,7 +287,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case loggedForOneOfTwo
     case loggedAfterStart
 
-    // MARK: Of reads
+    // MARK: Reads
 
     case readOnLeader
     case readOnFollower
@@ -311,7 +311,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case staleReadDuringInstall
     case readOfManyKeys
 
-    // MARK: Of disks and starts
+    // MARK: Disks and restarts
 
     case groupSynced
     case tailLost
@@ -346,7 +346,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     case staleDurable
     case crashBeforeFirstSync
 
-    // MARK: Of processes, clocks, transfers, the whole cluster
+    // MARK: Processes, clocks, transfers and the whole cluster
 
     case transferSucceeded
     case transferTimedOut
@@ -383,10 +383,10 @@ public enum Mark: Int, CaseIterable, Sendable {
     case manyTerms
     case oneTerm
 
-    /// What it is, in a line.
+    /// A one-line description of the state.
     public var words: String { Self.allWords[rawValue] }
 
-    /// Whether runs of a profile can come into it.
+    /// Returns whether runs of `profile` can reach this state.
     func canBeReached(in profile: Profile) -> Bool {
         profile == .members || Self.members[self] == nil
     }
@@ -404,7 +404,7 @@ public enum Mark: Int, CaseIterable, Sendable {
     }()
 }
 
-/// Everything that counts rare states.
+/// Returns all listeners that count coverage marks.
 func allMarks(_ book: MarkBook) -> [any FactListener] {
     [
         ElectionMarks(book), MemberMarks(book), LogMarks(book), SnapshotMarks(book), WriteMarks(book),

@@ -1,34 +1,35 @@
-// How often which rare state was reached: over one run, over many, and over the processes that ran them.
+// Coverage counts for one run, and their totals over many runs and worker processes.
 
 import Primitives
 
-/// Counts of rare states. A plain array, so that counting costs an addition and merging a few hundred.
+/// The counts of coverage marks over any number of runs. Stored in plain arrays, so that merging costs a few
+/// hundred additions.
 public struct MarkCounts: Sendable, Equatable {
-    /// How often each was seen, by ``Mark/rawValue``.
+    /// The number of hits of each mark, indexed by ``CoverageMark/rawValue``.
     public private(set) var hits: [Int]
-    /// In how many runs each was seen.
+    /// The number of runs that hit each mark.
     public private(set) var runs: [Int]
-    /// How many runs there were.
+    /// The total number of runs.
     public private(set) var total: Int
 
-    /// Nothing was seen, in no run.
+    /// Creates empty totals.
     public init() {
         hits = [Int](repeating: 0, count: Mark.allCases.count)
         runs = hits
         total = 0
     }
 
-    /// Of one run, in which each was seen so often.
+    /// Creates the totals of a single run from its hit counts.
     init(oneRun hits: [Int]) {
         self.hits = hits
         runs = hits.map { $0 > 0 ? 1 : 0 }
         total = 1
     }
 
-    /// How often a state was seen.
+    /// The number of hits of a mark.
     public subscript(_ mark: Mark) -> Int { hits[mark.rawValue] }
 
-    /// Adds what was seen in other runs.
+    /// Adds the counts of other runs.
     public mutating func merge(_ other: MarkCounts) {
         for place in hits.indices {
             hits[place] += other.hits[place]
@@ -37,24 +38,24 @@ public struct MarkCounts: Sendable, Equatable {
         total += other.total
     }
 
-    /// Those that were seen less than so often, of the ones that a profile can reach.
+    /// Returns the marks that `profile` can reach and that have fewer than `count` hits.
     public func missing(fewerThan count: Int, in profile: Profile) -> [Mark] {
         Mark.allCases.filter { $0.canBeReached(in: profile) && hits[$0.rawValue] < count }
     }
 
-    /// Those that were seen too rarely for so many runs: within 2,000 each must be seen, within 10,000 ten
-    /// times. In fewer runs, and in profiles other than std, nothing is demanded.
+    /// Returns the marks with too few hits for the number of runs: each needs one hit in 2,000 runs, and ten
+    /// in 10,000. There is no requirement for fewer runs, or for profiles other than `std`.
     public func shortfall(in profile: Profile) -> [Mark] {
         guard profile == .std, total >= 2_000 else { return [] }
         return missing(fewerThan: total >= 10_000 ? 10 : 1, in: profile)
     }
 }
 
-// MARK: - As text
+// MARK: - Text format
 
 extension MarkCounts {
-    /// One line, for another process: a number that stands for the list of marks, the runs, and for each mark
-    /// that was seen its place, its runs and its hits.
+    /// The totals as one line, for passing between processes: a hash of the mark names, the number of runs,
+    /// and `index:runs:hits` for each mark that was hit.
     public var text: String {
         var parts = [Self.version, String(total)]
         for place in hits.indices where hits[place] > 0 {
@@ -63,7 +64,7 @@ extension MarkCounts {
         return parts.joined(separator: " ")
     }
 
-    /// Reads a line; nil if it is none, or of a build with other marks.
+    /// Parses ``text``. Returns nil if the line is malformed or comes from a build with different marks.
     public init?(text: String) {
         let parts = text.split(separator: " ")
         guard parts.count >= 2, parts[0] == Self.version, let total = Int(parts[1]), total >= 0 else {
@@ -86,11 +87,11 @@ extension MarkCounts {
         return hexadecimal(fnv1a(names.utf8), digits: 16)
     }
 
-    /// A table: the most frequent first, and at the end what was never seen.
+    /// Returns a table of the marks, most frequent first, followed by those that were never hit.
     public func report(for profile: Profile) -> [String] {
         let seen = Mark.allCases.filter { hits[$0.rawValue] > 0 }
             .sorted { (hits[$0.rawValue], $1.rawValue) > (hits[$1.rawValue], $0.rawValue) }
-        var lines = ["rare states in \(total) runs: times seen, runs in which, name, what it is"]
+        var lines = ["rare states in \(total) runs: hits, runs with a hit, name, description"]
         for mark in seen {
             lines.append(
                 "\(padded(hits[mark.rawValue], 10)) \(padded(runs[mark.rawValue], 8))  \(mark): \(mark.words)"
@@ -108,7 +109,7 @@ extension MarkCounts {
     }
 }
 
-/// Where one run's counts are kept.
+/// The coverage counters of one run.
 final class MarkBook {
     private var hits = [Int](repeating: 0, count: Mark.allCases.count)
 

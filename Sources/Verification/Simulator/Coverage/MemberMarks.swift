@@ -5,26 +5,26 @@ import Replication
 
 extension Mark {
     static let members: [Mark: String] = [
-        .membersJoint: "configuration in the log in which the old and the new voters decide",
-        .membersRemovedFromLog: "configuration removed from a log, with the entries after it",
-        .electedWhileJoint: "leader elected while the old and the new voters decided",
-        .learnerPromoted: "node that had no vote and was given one",
-        .newcomerStarted: "node that started for the first time with what the cluster held",
-        .newcomerVotes: "node that has joined and was given a vote",
-        .newcomerLeads: "node that has joined and was elected",
-        .changeTakenOver: "change of the voters that another leader brought to its end",
-        .leaderRemoved: "leader that stepped down, for it votes no more",
-        .removedTold: "node that was told that it was removed",
-        .removedToldAgain: "node that was told so once more, since it had started again",
-        .foundersGone: "no node votes any more that voted at first",
+        .membersJoint: "joint configuration appended to the log",
+        .membersRemovedFromLog: "configuration entry truncated from a log",
+        .electedWhileJoint: "leader elected during a joint configuration",
+        .learnerPromoted: "learner promoted to voter",
+        .newcomerStarted: "new node first started from a copy of the cluster's state",
+        .newcomerVotes: "new node promoted to voter",
+        .newcomerLeads: "new node elected leader",
+        .changeTakenOver: "membership change completed by a later leader",
+        .leaderRemoved: "leader stepped down because it is no longer a voter",
+        .removedTold: "node notified of its removal",
+        .removedToldAgain: "node notified of its removal again after a restart",
+        .foundersGone: "none of the initial voters is still a voter",
     ]
 }
 
-/// Marks about changes of the members.
+/// Counts coverage marks for membership changes.
 final class MemberMarks: FactListener {
     let facts: FactKinds = [.logged, .elected, .grown, .started, .removed, .client]
     private let book: MarkBook
-    /// Who began the last change of the voters.
+    /// The leader that started the last change of voters, and its term.
     private var began: (node: Int, term: Term)?
     private var told: Set<Int> = []
 

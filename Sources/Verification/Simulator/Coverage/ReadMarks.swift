@@ -6,43 +6,43 @@ import Store
 
 extension Mark {
     static let reads: [Mark: String] = [
-        .readOnLeader: "linearizable read answered by a leader",
-        .readOnFollower: "linearizable read answered by a follower",
-        .readOfQuorumOfTwo: "follower's question answered at once, since asker and leader are a quorum",
-        .readAskedAgain: "follower asked the leader again about reads that had no answer",
-        .readRefusedByFormerLeader: "follower's question answered by a node that leads no more",
-        .readRefusedNoLeader: "linearizable read refused: no leader is known",
-        .readRefusedNoQuorum: "linearizable read refused: no quorum answered in time",
-        .readRefusedOverloaded: "linearizable read refused: too many wait",
-        .readWaitsForApply: "follower was told of an index that it had yet to apply",
-        .readAtLeaderNotReady: "read came to a leader that had committed nothing in its term yet",
-        .readAtDeposedLeader: "read came to a leader that lost its term before it could answer",
-        .readAcrossTerms: "read answered in a later term than it was asked in",
-        .readDuringPause: "read was open while its node stood still",
-        .readWhileDiskFull: "linearizable read answered by a node short of space",
-        .readBesideUnsynced: "linearizable read answered while the node's disk is behind",
-        .readAfterRestart: "linearizable read answered within a second of its node's start",
-        .readIndexLate: "leader's answer about reads came in a later term, or too late",
-        .staleReadBehind: "stale read showed a state older than what others were told",
-        .staleReadCurrent: "stale read showed the latest state",
-        .staleReadDuringInstall: "stale read answered while a snapshot is on its way",
-        .readOfManyKeys: "range read with more keys than were asked for",
+        .readOnLeader: "linearizable read served by a leader",
+        .readOnFollower: "linearizable read served by a follower",
+        .readOfQuorumOfTwo: "read index returned immediately, because follower and leader form a quorum",
+        .readAskedAgain: "follower retried a read index request that had no response",
+        .readRefusedByFormerLeader: "read index request rejected by a former leader",
+        .readRefusedNoLeader: "linearizable read rejected: no known leader",
+        .readRefusedNoQuorum: "linearizable read rejected: no quorum responded in time",
+        .readRefusedOverloaded: "linearizable read rejected: too many pending reads",
+        .readWaitsForApply: "follower received a read index that it had not applied yet",
+        .readAtLeaderNotReady: "read arrived at a leader that had not committed in its term yet",
+        .readAtDeposedLeader: "leader stepped down with reads pending",
+        .readAcrossTerms: "read served in a later term than it arrived in",
+        .readDuringPause: "read was pending while its node was paused",
+        .readWhileDiskFull: "linearizable read served by a node low on disk space",
+        .readBesideUnsynced: "linearizable read served while the node had persists in flight",
+        .readAfterRestart: "linearizable read served within a second of a restart",
+        .readIndexLate: "read index response arrived in a later term or too late",
+        .staleReadBehind: "stale read returned an older state than the latest",
+        .staleReadCurrent: "stale read returned the latest state",
+        .staleReadDuringInstall: "stale read served during a snapshot fetch",
+        .readOfManyKeys: "range read with more keys than its limit",
     ]
 }
 
-/// Marks about reads.
+/// Counts coverage marks for reads.
 final class ReadMarks: FactListener {
     let facts: FactKinds = [
         .event, .client, .sentRead, .receivedRead, .died, .stalled, .started, .turned, .returned, .invoked,
         .asks,
     ]
     private let book: MarkBook
-    /// By node and token: the term in which a read came.
+    /// The term in which each pending read arrived, by node and token.
     private var open: [Int: [UInt64: Term]] = [:]
     private var paused: [Int: Set<UInt64>] = [:]
     private var startedAt: [Int: Instant] = [:]
     private var fetching: Set<Int> = []
-    /// The follower's questions that came in this turn, and whether reads came in this turn.
+    /// The read index requests that arrived in this turn. `hasReads` is whether client reads did.
     private var questions: [(node: Int, from: NodeID)] = []
     private var hasReads = false
     private var roundsSent = false

@@ -6,36 +6,36 @@ import Wire
 
 extension Mark {
     static let transactions: [Mark: String] = [
-        .transactionThen: "transaction whose conditions held and which changed something",
-        .transactionElse: "transaction that did what it says to do else",
-        .transactionRefused: "transaction refused by its conditions",
-        .transactionStepRefused: "transaction refused because of one step, although others could be done",
-        .transactionOverlapRefused: "transaction refused because two steps write one key",
-        .transactionUnchanged: "transaction that changed nothing and went through the log",
+        .transactionThen: "transaction whose conditions held and that changed the state",
+        .transactionElse: "transaction ran its else branch",
+        .transactionRefused: "transaction rejected by its conditions",
+        .transactionStepRefused: "transaction rejected because one of several steps failed",
+        .transactionOverlapRefused: "transaction rejected because two steps write the same key",
+        .transactionUnchanged: "transaction went through the log and changed nothing",
         .transactionNestedHeld: "nested transaction whose conditions held",
-        .transactionNestedElse: "nested transaction that did what it says to do else",
-        .transactionNestedIdle: "nested transaction that failed and does nothing else",
-        .transactionNestedOnWritten: "nested condition about a key that a step before it writes",
-        .transactionReadsOwnWrite: "read of a key that a step before it has written",
-        .transactionListsOwnWrites: "range read after a step of the same transaction has written",
-        .transactionRangeDeleted: "keys deleted by a range in a transaction that does more",
-        .transactionCountFailed: "count of keys that did not hold",
-        .transactionEvaluated: "transaction evaluated without being carried out",
-        .transactionEvaluatedOnFollower: "transaction evaluated by a node that does not lead",
-        .transactionEvaluationRefused: "transaction that would be refused by its conditions",
-        .transactionUnknownApplied: "transaction of unknown outcome that took effect",
-        .transactionUnknownRefused: "transaction of unknown outcome that the store refused",
-        .transactionUnknownNotApplied: "transaction of unknown outcome that never came to the log",
-        .transactionResent: "transaction passed on a second time",
-        .transactionByAnotherTerm: "transaction committed in a later term than it was passed on in",
+        .transactionNestedElse: "nested transaction ran its else branch",
+        .transactionNestedIdle: "nested transaction failed and has no else branch",
+        .transactionNestedOnWritten: "nested condition on a key that an earlier step writes",
+        .transactionReadsOwnWrite: "read of a key that an earlier step wrote",
+        .transactionListsOwnWrites: "range read after a write in the same transaction",
+        .transactionRangeDeleted: "range deletion in a transaction with other steps",
+        .transactionCountFailed: "condition on a key count failed",
+        .transactionEvaluated: "transaction evaluated without being applied",
+        .transactionEvaluatedOnFollower: "transaction evaluated by a follower",
+        .transactionEvaluationRefused: "evaluated transaction would be rejected by its conditions",
+        .transactionUnknownApplied: "transaction with unknown outcome took effect",
+        .transactionUnknownRefused: "transaction with unknown outcome was rejected by the store",
+        .transactionUnknownNotApplied: "transaction with unknown outcome never reached the log",
+        .transactionResent: "transaction forwarded a second time",
+        .transactionByAnotherTerm: "transaction committed in a later term than it was forwarded in",
     ]
 }
 
-/// Marks about transactions.
+/// Counts coverage marks for transactions.
 final class TransactionMarks: FactListener {
     let facts: FactKinds = [.tells, .returned, .ended]
     private let book: MarkBook
-    /// In which term each request was passed on first.
+    /// The term in which each request was first forwarded.
     private var sent: [RequestID: Term] = [:]
     private var resent: Set<RequestID> = []
     private var unknown: [RequestID] = []
@@ -115,7 +115,7 @@ final class TransactionMarks: FactListener {
         }
     }
 
-    /// Looks at the steps that were done; `written` are the keys that those before have written.
+    /// Records the steps that ran. `written` holds the keys that earlier steps wrote.
     private func noteSteps(
         _ transaction: Transaction, _ outcome: TransactionOutcome, _ written: inout [[UInt8]]
     ) {

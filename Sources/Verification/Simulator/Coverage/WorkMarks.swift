@@ -6,54 +6,54 @@ import Store
 
 extension Mark {
     static let work: [Mark: String] = [
-        .taskClaimTimedOut: "claim of a task that ran out",
-        .taskClaimTimedOutLaterTerm: "claim of a task that ran out in a later term than it was given in",
-        .taskClaimEndedOnTheWay: "completion of a task whose claim ran out while it was on its way",
-        .taskFinishedByOther: "completion refused, since another worker has the task",
-        .taskCompletedAgain: "completion that was said again, and answered the same",
-        .taskWorkerGone: "worker whose lease ended while it had tasks",
-        .taskWorkerFull: "worker that asks for more, and has as many tasks as it may",
-        .taskClaimWithdrawn: "claim of a task undone, since the client was gone",
-        .taskGivenUp: "task given up, since the time of its last attempt was over",
-        .taskRetried: "task handed out again that had failed",
-        .taskReadyAfterOthers: "task that can be claimed since the last one that it comes after is completed",
-        .taskFailedWithOther: "task that failed, since one that it comes after will not be completed",
-        .taskRepeated: "task that was added before, by its dedupe id",
-        .taskClaimedAfterStart: "start from a state in which somebody has a task",
-        .partHelped: "part of a job that a second worker is given, since the first has had it for long",
-        .partTooLate: "result of a part that came after another one",
-        .partTimedOut: "claim of a part that ran out",
-        .jobCompleted: "job that was completed",
-        .jobFailed: "job that was given up, since a part failed too often",
-        .jobWithQuorum: "job that was completed before all of its parts were done",
-        .partitionGivenUp: "partition that goes on, since its owner has acknowledged to have given it up",
-        .partitionSpared: "partition that stays after all, since who was to get it is gone",
-        .memberPutOut: "member of a group that was put out, since it did not give up partitions in time",
-        .memberSilent: "member of a group whose time to live was over",
-        .memberOfOldGeneration: "member that acknowledges a generation after which it was told another one",
-        .membersAfterStart: "start from a state with members of a group",
-        .scheduleFired: "schedule that added a task",
-        .scheduleSkipped: "schedule that added none, since the last one was not finished",
-        .loggedOver: "logged message whose time was over",
-        .loggedTakenTwice: "logged message taken out by two requests: the second finds nothing",
-        .loggedOutlivesReader: "logged message that waits for a participant whose lease has ended",
-        .loggedForOneOfTwo: "logged message for two, one of whom is not known",
-        .loggedAfterStart: "start from a state with logged messages",
+        .taskClaimTimedOut: "task claim expired",
+        .taskClaimTimedOutLaterTerm: "task claim expired in a later term than it was granted in",
+        .taskClaimEndedOnTheWay: "task claim expired while its completion was in flight",
+        .taskFinishedByOther: "completion rejected because another worker has claimed the task",
+        .taskCompletedAgain: "repeated completion returned the same result",
+        .taskWorkerGone: "worker's lease ended while it held tasks",
+        .taskWorkerFull: "claim by a worker that is at its capacity",
+        .taskClaimWithdrawn: "task claim withdrawn because the client disconnected",
+        .taskGivenUp: "task failed because its last attempt timed out",
+        .taskRetried: "failed task claimed again",
+        .taskReadyAfterOthers: "task became ready because its last dependency completed",
+        .taskFailedWithOther: "task failed because a dependency will not complete",
+        .taskRepeated: "duplicate task detected by its dedupe id",
+        .taskClaimedAfterStart: "node started from a state with claimed tasks",
+        .partHelped: "slow job part assigned to a second worker as a backup",
+        .partTooLate: "result arrived for a part that was already done",
+        .partTimedOut: "claim of a part expired",
+        .jobCompleted: "job completed",
+        .jobFailed: "job failed because a part failed too often",
+        .jobWithQuorum: "job completed before all of its parts were done",
+        .partitionGivenUp: "partition reassigned after its owner acknowledged the revocation",
+        .partitionSpared: "partition revocation cancelled because the new owner left",
+        .memberPutOut: "group member evicted because it did not release partitions in time",
+        .memberSilent: "group member's time to live expired",
+        .memberOfOldGeneration: "group member acknowledged a stale generation",
+        .membersAfterStart: "node started from a state with group members",
+        .scheduleFired: "schedule added a task",
+        .scheduleSkipped: "schedule skipped a run because the previous task was unfinished",
+        .loggedOver: "logged message expired",
+        .loggedTakenTwice: "logged message removed by two requests, of which the second finds nothing",
+        .loggedOutlivesReader: "logged message pending for a participant whose lease has ended",
+        .loggedForOneOfTwo: "logged message for two recipients, one of them unknown",
+        .loggedAfterStart: "node started from a state with logged messages",
     ]
 }
 
-/// Marks about tasks, jobs, groups and logged messages.
+/// Counts coverage marks for tasks, jobs, groups and logged messages.
 final class WorkMarks: FactListener {
     let facts: FactKinds = [.grown, .returned, .started]
     private let book: MarkBook
-    /// In which term each claim was given, by its token.
+    /// The term in which each claim was granted, by token.
     private var given: [UInt64: Term] = [:]
-    /// When each claim ran out.
+    /// The time at which each claim expired.
     private var ended: [UInt64: Instant] = [:]
     private var failed: Set<TaskID> = []
-    /// How often each schedule has added nothing.
+    /// The number of runs that each schedule has skipped.
     private var skipped: [String: UInt64] = [:]
-    /// Messages that were taken out.
+    /// The messages that were removed from their inboxes.
     private var taken: Set<UInt64> = []
 
     init(_ book: MarkBook) { self.book = book }
@@ -146,7 +146,7 @@ final class WorkMarks: FactListener {
         }
     }
 
-    /// Somebody has done a part of a job.
+    /// Records the completion of a job's part.
     private func look(at id: JobID, _ outcome: Outcome, _ ghost: CoordinationGhost) {
         switch outcome {
         case .refused(.coordination(.job(.partDone))): book.hit(.partTooLate)
@@ -188,7 +188,7 @@ final class WorkMarks: FactListener {
 }
 
 extension CoordinationGhost {
-    /// Whether a task took such a step.
+    /// Returns whether a task made a transition with this cause.
     fileprivate func hasStep(_ cause: TaskCause) -> Bool {
         news.contains { if case .stepped(.task(_, _, _, _, _, cause)) = $0 { true } else { false } }
     }

@@ -7,46 +7,47 @@ import Wire
 
 extension Mark {
     static let writes: [Mark: String] = [
-        .writeForwarded: "write passed on to the leader",
-        .writeResent: "write passed on or proposed a second time, after a change of leader",
-        .writeResentSameTerm: "write passed on a second time in the same term, after the first was lost",
-        .forwardRefusedDeposed: "passed-on write refused by a node that does not lead in that term",
-        .forwardRefusedOverloaded: "passed-on write refused by a leader with too much uncommitted",
-        .forwardRefusedStorage: "passed-on write refused by a leader short of space",
-        .forwardUndelivered: "passed-on write that certainly never reached the leader",
-        .forwardUncertain: "passed-on write of which it is not known if it reached the leader",
-        .forwardRepeatedDropped: "batch with passed-on writes came twice and was dropped the second time",
-        .batchRepeatedDropped: "batch of a peer came twice and was dropped the second time",
-        .batchOfFormerLife: "batch of a peer's former life came after one of its present life",
-        .batchOutOfOrder: "batch of a peer came after a later one",
-        .writeRefusedNoLeader: "write refused: no leader was found in time",
-        .writeRefusedNotLeader: "write refused: this node does not lead, and no other was to be asked",
-        .writeRefusedOverloaded: "write refused: too much waits",
-        .writeRefusedStorage: "write refused: the disk is full",
-        .writeUnknown: "write given up without knowing its outcome",
-        .unknownApplied: "write of unknown outcome that took effect",
-        .unknownNotApplied: "write of unknown outcome that never took effect",
-        .unknownAppliedLate: "write that took effect after its client had given up",
-        .answerLost: "answer to a write that did not reach its client",
-        .answeredByAnotherTerm: "write answered that was committed in a later term than it was asked in",
-        .answeredAfterRestartOfLeader: "write answered although its first leader had died",
-        .guardFailed: "guarded write refused by the store",
+        .writeForwarded: "write forwarded to the leader",
+        .writeResent: "write forwarded or proposed again after a leader change",
+        .writeResentSameTerm: "write forwarded again in the same term after it was lost",
+        .forwardRefusedDeposed: "forwarded write rejected by a node that is not the leader of that term",
+        .forwardRefusedOverloaded: "forwarded write rejected by a leader with too much uncommitted data",
+        .forwardRefusedStorage: "forwarded write rejected by a leader low on disk space",
+        .forwardUndelivered: "forwarded write definitely did not reach the leader",
+        .forwardUncertain: "forwarded write may or may not have reached the leader",
+        .forwardRepeatedDropped: "duplicate batch with forwarded writes dropped",
+        .batchRepeatedDropped: "duplicate peer batch dropped",
+        .batchOfFormerLife: "batch from a peer's previous incarnation arrived after one from the current",
+        .batchOutOfOrder: "peer batch arrived out of order",
+        .writeRefusedNoLeader: "write rejected: no leader found in time",
+        .writeRefusedNotLeader: "write rejected: not the leader, and forwarding is disabled",
+        .writeRefusedOverloaded: "write rejected: too many pending writes",
+        .writeRefusedStorage: "write rejected: the disk is full",
+        .writeUnknown: "write ended with an unknown outcome",
+        .unknownApplied: "write with unknown outcome took effect",
+        .unknownNotApplied: "write with unknown outcome never took effect",
+        .unknownAppliedLate: "write took effect after its client had given up",
+        .answerLost: "response to a write did not reach its client",
+        .answeredByAnotherTerm: "write committed in a later term than it was sent in",
+        .answeredAfterRestartOfLeader: "write completed although its first leader had crashed",
+        .guardFailed: "conditional write rejected by the store",
         .rangeDeleted: "several keys deleted by one command",
-        .batchPartlyExists: "batch of new keys, some of which were there",
-        .incrementRefused: "increment refused by the store",
+        .batchPartlyExists: "create-only batch in which some keys already existed",
+        .incrementRefused: "increment rejected by the store",
         .historyCompacted: "history compacted",
         .historyCompactedByCommand: "history compacted by a client's command",
-        .commitTimeHeld: "command with an earlier time than the one before it: the store's time stood still",
+        .commitTimeHeld:
+            "command with an earlier timestamp than its predecessor, so the store's time did not advance",
     ]
 }
 
-/// Marks about writes on their way from a client to the log and back.
+/// Counts coverage marks for writes, from the client to the log and back.
 final class WriteMarks: FactListener {
     let facts: FactKinds = [
         .heard, .told, .tells, .event, .client, .grown, .returned, .ended, .elected, .died,
     ]
     private let book: MarkBook
-    /// Where each request was sent last: the term.
+    /// The term in which each request was last sent.
     private var sent: [RequestID: Term] = [:]
     private var unknown: [RequestID] = []
     private var unknownSet: Set<RequestID> = []

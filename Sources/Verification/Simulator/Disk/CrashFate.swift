@@ -1,22 +1,23 @@
 import Primitives
 
-/// Decides what becomes of everything that isn't synced when the power fails.
+/// Decides what happens to unsynced data in a power failure.
 ///
-/// How much is kept is drawn once for the whole crash, so that "all but one sector" and "one sector of many"
-/// are as likely as "about half".
+/// The probability of keeping data is drawn once per crash, so that "all but one sector" and "one sector of
+/// many" are as likely as "about half".
 struct CrashFate {
     enum Sector { case kept, lost, garbled }
 
     private(set) var losses = DiskLosses()
     private var random: SeededGenerator
-    /// Of 16.
+    /// The weights are probabilities in sixteenths.
     private let keepsSectors: UInt64
     private let garbles: UInt64
     private let keepsNames: UInt64
-    /// Whether names are kept as a journal keeps them: all up to some change, and none after it.
+    /// Whether directory changes survive as in a journaling file system: all up to some change, and none
+    /// after it.
     private let isOrdered: Bool
 
-    /// Draws a fate.
+    /// Draws the probabilities for one crash.
     init(using random: inout SeededGenerator, garbling: Bool) {
         var own = random.split()
         let weights: [UInt64] = [0, 1, 4, 8, 8, 12, 15, 16]
@@ -33,7 +34,7 @@ struct CrashFate {
         (keepsSectors, garbles, keepsNames, isOrdered) = (0, 0, 0, false)
     }
 
-    /// All that isn't synced is lost.
+    /// A crash that loses all unsynced data.
     static let worst = CrashFate()
 
     private mutating func happens(_ weight: UInt64) -> Bool {
@@ -53,18 +54,18 @@ struct CrashFate {
         return .lost
     }
 
-    /// The length of a file whose length wasn't synced.
+    /// Returns the size after the crash of a file whose size was not synced.
     mutating func size(durable: Int, cached: Int, lowest: Int) -> Int {
         if happens(keepsSectors) { return cached }
         losses.sizesLost += 1
         let low = min(durable, lowest)
         let high = max(durable, cached)
-        // Lengths in between were there, too, if it was written in several pieces.
+        // A file that was written in several pieces also had the sizes in between.
         guard keepsSectors > 0, high > low, random.next(below: 4) == 0 else { return durable }
         return low + Int(random.next(below: UInt64(high - low)))
     }
 
-    /// Which of a folder's unsynced changes happen.
+    /// Returns which of a directory's `count` unsynced changes survive.
     mutating func kept(of count: Int) -> [Bool] {
         var result = [Bool](repeating: false, count: count)
         if isOrdered && keepsNames > 0 {
@@ -80,7 +81,8 @@ struct CrashFate {
         return result
     }
 
-    /// What a garbled sector holds: rubbish, a mixture of `old` and `new`, zeros, or one wrong bit.
+    /// Returns the contents of a garbled sector: random bytes, a mix of `old` and `new`, zeros, or one
+    /// flipped bit.
     mutating func garbled(old: [UInt8], new: [UInt8]) -> [UInt8] {
         var result = new
         switch random.next(below: 4) {

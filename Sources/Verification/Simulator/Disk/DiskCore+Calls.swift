@@ -1,4 +1,4 @@
-// The operations that the node's code calls.
+// The file system operations that the node's code calls.
 
 import Primitives
 import WAL
@@ -8,7 +8,7 @@ extension DiskCore {
     private static let isAFolder: Int32 = 21
     private static let readOnly: Int32 = 30
 
-    // MARK: - Every operation
+    // MARK: - Common to all operations
 
     private func died(_ operation: DiskError.Operation, _ path: String) -> DiskError {
         DiskError(operation, path, code: SimulatedDisk.crashed)
@@ -21,7 +21,7 @@ extension DiskCore {
         if isRotting { age() }
     }
 
-    /// Counts a change; true if the process dies at it.
+    /// Counts a mutating operation. Returns true if the process crashes during it.
     private mutating func enterChange(_ operation: DiskError.Operation, _ path: String) throws(DiskError)
         -> Bool
     {
@@ -34,8 +34,8 @@ extension DiskCore {
         return true
     }
 
-    /// The file that a handle stands for. The handles of a dead process stand for none; to use one that was
-    /// given back is a bug of the caller and stops the simulation.
+    /// Returns the file that a handle refers to. Throws for the handles of a crashed process. Using a closed
+    /// handle is a bug in the caller and stops the simulation.
     private func number(
         _ file: DiskFile, _ operation: DiskError.Operation
     ) throws(DiskError) -> Int {
@@ -52,7 +52,7 @@ extension DiskCore {
         return DiskFile(number: firstHandle + Int32(handles.count - 1), path: path)
     }
 
-    // MARK: - Names
+    // MARK: - Directory operations
 
     private func place(_ path: String, _ operation: DiskError.Operation) throws(DiskError) -> DiskState.Place
     {
@@ -62,7 +62,7 @@ extension DiskCore {
         return place
     }
 
-    /// The file of that name.
+    /// Returns the file at `path`.
     private func existing(_ path: String, _ operation: DiskError.Operation) throws(DiskError) -> Int {
         guard let target = state.target(try place(path, operation)) else {
             throw DiskError(operation, path, code: DiskError.noEntry)
@@ -71,8 +71,8 @@ extension DiskCore {
         return Int(target)
     }
 
-    /// The error that an operation on a name is going to end with, if any. Half of these throw it at once;
-    /// the others do what they should and are then to throw it.
+    /// Decides whether a directory operation fails. Half of the failures are thrown here, before the
+    /// operation takes effect. The others are returned, for the caller to throw after it has taken effect.
     private mutating func trouble(
         _ operation: DiskError.Operation, _ path: String, dies: Bool
     ) throws(DiskError) -> DiskError? {
@@ -87,7 +87,7 @@ extension DiskCore {
         return trouble
     }
 
-    /// Throws if there is no room for another name.
+    /// Throws if there is no space for another directory entry.
     private mutating func needRoom(_ operation: DiskError.Operation, _ path: String) throws(DiskError) {
         if isArmed, fault(among: [.noSpace], kind: FileKinds(path: path)) != nil {
             note(.noSpace, path)
@@ -143,7 +143,8 @@ extension DiskCore {
         let number = try existing(path, .rename)
         let place = try place(newPath, .rename)
         precondition(
-            state.place(of: path)?.folder == place.folder, "\(path) is renamed to another folder: \(newPath)")
+            state.place(of: path)?.folder == place.folder,
+            "\(path) is renamed to another directory: \(newPath)")
         if let target = state.target(place), target < 0 {
             throw DiskError(.rename, newPath, code: Self.isAFolder)
         }
@@ -236,7 +237,7 @@ extension DiskCore {
         state.flushFolder(folder)
     }
 
-    // MARK: - Bytes
+    // MARK: - File contents
 
     mutating func size(of file: DiskFile) throws(DiskError) -> Int {
         try enter(.read, file.path)
@@ -296,7 +297,7 @@ extension DiskCore {
         return DiskError(operation, path, code: DiskError.noSpaceLeft)
     }
 
-    /// How many of `count` bytes at `offset` there is room for.
+    /// Returns how many of `count` bytes at `offset` fit on the disk.
     private func room(_ number: Int, _ offset: Int, _ count: Int) -> Int {
         let before = state.files[number].space
         let free = freeBytes

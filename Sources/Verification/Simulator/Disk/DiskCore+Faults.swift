@@ -1,4 +1,4 @@
-// Faults: which happen, and what they do.
+// Chooses disk faults and applies their effects.
 
 import Primitives
 import WAL
@@ -36,10 +36,10 @@ extension DiskCore {
         injuries.append(DiskInjury(fault: fault, path: path, bytes: bytes))
     }
 
-    // MARK: - Whether one happens
+    // MARK: - Choosing faults
 
-    /// Which of these faults happens to an operation on a file of this kind (or on a folder), if any. Ask
-    /// only for those that can happen.
+    /// Returns the fault of `group`, if any, that hits an operation on a file of this kind (nil for a
+    /// directory). Pass only faults that are possible for the operation.
     mutating func fault(among group: [DiskFault], kind: FileKinds?) -> DiskFault? {
         let kind = kind ?? []
         if !oneShots.isEmpty, let fault = oneShot(among: group, kind: kind) { return fault }
@@ -54,7 +54,7 @@ extension DiskCore {
         return nil
     }
 
-    /// Whether it is worth while to find out if this fault can happen.
+    /// A cheap test of whether this fault can occur at all, made before the costlier ones.
     private func mayHappen(_ fault: DiskFault) -> Bool { faults[fault] > 0 || !oneShots.isEmpty }
 
     private mutating func oneShot(among group: [DiskFault], kind: FileKinds) -> DiskFault? {
@@ -72,12 +72,12 @@ extension DiskCore {
         return nil
     }
 
-    // MARK: - What they do
+    // MARK: - Applying faults
 
-    /// Some of `count`, possibly none or all.
+    /// Returns a random number from 0 through `count`.
     mutating func part(of count: Int) -> Int { Int(chance.next(below: UInt64(count + 1))) }
 
-    /// A read got the `count` bytes at `offset` of a file.
+    /// Applies a fault, if one occurs, to a read of `count` bytes at `offset`.
     mutating func troubleRead(
         _ number: Int, at offset: Int, count: Int, _ buffer: inout [UInt8]
     ) throws(DiskError) {
@@ -104,7 +104,7 @@ extension DiskCore {
         }
     }
 
-    /// The fault that befalls a write of these bytes, if any.
+    /// Returns the fault that hits a write of these bytes, if any.
     mutating func troubleOfWrite(_ number: Int, _ bytes: Range<Int>) -> DiskFault? {
         guard !bytes.isEmpty else { return nil }
         var group: [DiskFault] = [.writeError, .noSpace, .lostWrite]
@@ -112,7 +112,7 @@ extension DiskCore {
         return fault(among: group, kind: state.files[number].kind)
     }
 
-    /// How many other places on the platter as many sectors of the file have.
+    /// Returns the number of other positions in the file on disk where a write of as many sectors could land.
     private func otherPlaces(_ number: Int, _ bytes: Range<Int>) -> Int {
         let first = bytes.lowerBound / SimulatedFile.sectorBytes
         let count = SimulatedFile.sectors(bytes.upperBound) - first
@@ -121,7 +121,7 @@ extension DiskCore {
         return first < places ? places - 1 : places
     }
 
-    /// These bytes were just written to the cache; the platter gets them elsewhere, or not at all.
+    /// Makes bytes that were just written to the cache reach the disk at the wrong position, or not at all.
     mutating func mislay(_ number: Int, _ bytes: Range<Int>, _ fault: DiskFault) {
         let path = state.files[number].path
         note(fault, path, bytes)
@@ -140,7 +140,8 @@ extension DiskCore {
         note(fault, path, target * sector..<(target + count) * sector, isCounted: false)
     }
 
-    /// What befalls a sync; throws if the caller is told. True if the sync is over, and nothing is durable.
+    /// Applies a fault, if one occurs, to a sync, and throws if the fault is reported. Returns true if the
+    /// sync appears to succeed but makes nothing durable.
     mutating func troubleSync(_ number: Int) throws(DiskError) -> Bool {
         var group: [DiskFault] = [.syncErrorKept, .syncErrorReverted, .syncNoSpace]
         if !state.files[number].saved.isEmpty { group.append(.syncErrorLater) }
@@ -161,9 +162,9 @@ extension DiskCore {
         throw DiskError(.sync, path, code: code)
     }
 
-    // MARK: - Rot
+    // MARK: - Bit rot
 
-    /// What happens to the platter while nobody looks.
+    /// Applies faults that damage data at rest.
     mutating func age() {
         for fault in [DiskFault.bitRot, .unreadableSector] {
             var kinds: FileKinds?
@@ -202,7 +203,7 @@ extension DiskCore {
         return true
     }
 
-    /// A byte of the platter, each as likely as any other.
+    /// Returns a durable byte, chosen uniformly at random.
     private func durableByte(
         _ kinds: FileKinds, using random: inout SeededGenerator
     ) -> (number: Int, offset: Int)? {

@@ -1,10 +1,10 @@
-// The simulated disk as a value. ``SimulatedDisk`` only gives it an identity: a call then costs one check for
-// exclusive access instead of one for each property.
+// The simulated disk as a value type. ``SimulatedDisk`` only wraps it in a class, so that a call costs one
+// exclusivity check instead of one per property.
 
 import Primitives
 import WAL
 
-/// Everything that a ``SimulatedDisk`` is.
+/// The complete state of a ``SimulatedDisk``.
 struct DiskCore {
     var faults = DiskFaults.none { didSet { updateArmed() } }
     var latency = DiskLatency.none
@@ -16,24 +16,26 @@ struct DiskCore {
     var isDead = false
 
     var state = DiskState()
-    /// Files by handle, from `firstHandle` on; -1 for a handle that was given back. No number is used twice.
+    /// The file of each handle, starting at `firstHandle`; -1 for a closed handle. Handle numbers are never
+    /// reused.
     var handles: [Int32] = []
     var firstHandle: Int32 = 3
     var openFiles = 0
     var locks: [(file: Int32, handle: Int32)] = []
     var deathAt = Int.max
     var oneShots: [OneShot] = []
-    /// Whether a fault may happen at all.
+    /// Whether any fault can occur.
     var isArmed = false
-    /// Whether what is durable may go bad by itself.
+    /// Whether data at rest can be damaged.
     var isRotting = false
     var injuries: [DiskInjury] = []
-    /// Where the last write to a segment begins; and of those that were synced since.
+    /// The start of the last write to a log segment. `synced` is the start of the last such write that has
+    /// been synced.
     var written: (file: Int, offset: Int)?
     var synced: (file: Int, offset: Int)?
-    /// Decides what a dying operation has done, and in what order names are listed.
+    /// Decides how much an operation interrupted by a crash has done, and the order of directory listings.
     var luck: SeededGenerator
-    /// Decides about faults.
+    /// Decides which faults occur.
     var chance: SeededGenerator
     private var timing: SeededGenerator
     private(set) var consumed: Int64 = 0
@@ -56,7 +58,7 @@ struct DiskCore {
         state.makeFolder(place, isDurable: true)
     }
 
-    /// The process is gone; what its handles stand for is known to nobody.
+    /// Ends the process and invalidates its handles.
     mutating func endLife() {
         firstHandle += Int32(handles.count)
         handles.removeAll(keepingCapacity: true)

@@ -1,14 +1,14 @@
-/// How often what has happened on a ``SimulatedDisk``, over all lives of its node.
+/// Counts of the operations and faults on a ``SimulatedDisk``, across all restarts of its node.
 public struct DiskCounters: Sendable, Equatable {
     /// Calls that read bytes.
     public internal(set) var reads = 0
     /// Calls that write bytes.
     public internal(set) var writes = 0
-    /// Calls that sync a file, settling included.
+    /// Calls that sync a file, including `settle`.
     public internal(set) var syncs = 0
-    /// Calls that sync a folder.
+    /// Calls that sync a directory.
     public internal(set) var folderSyncs = 0
-    /// Calls that create or empty a file, or create a folder.
+    /// Calls that create or truncate a file, or create a directory.
     public internal(set) var creates = 0
     /// Calls that open or lock a file.
     public internal(set) var opens = 0
@@ -18,49 +18,49 @@ public struct DiskCounters: Sendable, Equatable {
     public internal(set) var renames = 0
     /// Calls that remove a file.
     public internal(set) var removes = 0
-    /// Calls that list a folder or ask for a file's size.
+    /// Calls that list a directory or query a file's size.
     public internal(set) var looks = 0
     /// Bytes read.
     public internal(set) var bytesRead = 0
     /// Bytes written.
     public internal(set) var bytesWritten = 0
-    /// Calls that were refused for want of space.
+    /// Calls that failed for lack of space.
     public internal(set) var spaceRefusals = 0
     /// Operations that stalled.
     public internal(set) var stalls = 0
-    /// Times the process died in the middle of an operation.
+    /// Process crashes during an operation.
     public internal(set) var deathsInside = 0
-    /// Times the process died.
+    /// All process crashes.
     public internal(set) var deaths = 0
-    /// Times the power failed.
+    /// Power failures.
     public internal(set) var powerFailures = 0
-    /// What power failures did.
+    /// The effects of power failures.
     public internal(set) var losses = DiskLosses()
-    /// Syncs of the log's files and of its folder that failed, and told so.
+    /// Syncs of the log's files or directory that returned an error.
     public internal(set) var failedLogSyncs = 0
     private var faults = Self.zeros
     private static let zeros = [Int](repeating: 0, count: DiskFault.allCases.count)
 
-    /// How often a fault has happened, by rate, as a one-shot or by a direct call.
+    /// The number of times that a fault occurred, whether at random, as a one-shot or by a direct call.
     public internal(set) subscript(_ fault: DiskFault) -> Int {
         get { faults[fault.rawValue] }
         set { faults[fault.rawValue] = newValue }
     }
 }
 
-/// What power failures did to what was not synced.
+/// The effects of power failures on unsynced data.
 public struct DiskLosses: Sendable, Equatable {
-    /// Unsynced sectors that are there all the same.
+    /// Unsynced sectors that survived.
     public internal(set) var sectorsKept = 0
-    /// Unsynced sectors that hold what they held before.
+    /// Unsynced sectors that reverted to their old contents.
     public internal(set) var sectorsLost = 0
-    /// Unsynced sectors that hold neither.
+    /// Unsynced sectors that hold neither the old nor the new contents.
     public internal(set) var sectorsGarbled = 0
-    /// Unsynced lengths that are not the last one.
+    /// Unsynced file sizes that were lost.
     public internal(set) var sizesLost = 0
-    /// Unsynced creations, renamings and removals that happened all the same.
+    /// Unsynced creations, renames and removals that survived.
     public internal(set) var namesKept = 0
-    /// Unsynced creations, renamings and removals that did not.
+    /// Unsynced creations, renames and removals that were lost.
     public internal(set) var namesLost = 0
 
     static func += (a: inout DiskLosses, b: DiskLosses) {

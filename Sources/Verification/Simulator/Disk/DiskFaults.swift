@@ -1,42 +1,42 @@
-// What can go wrong on a simulated disk apart from a crash, and how often.
+// The faults of a simulated disk other than crashes, and their rates.
 
 /// A way in which a disk fails.
 public enum DiskFault: Int, CaseIterable, Sendable {
     /// Reading throws EIO.
     case readError
-    /// Reading gives what a sector held before the last sync.
+    /// Reading returns a sector's contents from before the last sync.
     case staleRead
-    /// Reading gives one wrong bit; what is stored is right.
+    /// Reading returns one flipped bit; the stored data is intact.
     case flippedRead
-    /// Writing throws EIO; any part from the beginning was written.
+    /// Writing throws EIO after any prefix of the data was written.
     case writeError
-    /// Writing succeeds and the cache shows it, but the platter never gets it.
+    /// Writing succeeds and updates the cache, but the data never reaches the disk.
     case lostWrite
-    /// Writing succeeds and the cache shows it, but on the platter it replaces other sectors of the file.
+    /// Writing succeeds and updates the cache, but on disk it overwrites other sectors of the file.
     case misdirectedWrite
-    /// Writing, reserving, creating or renaming throws ENOSPC although there is room (a quota, say).
+    /// Writing, allocating, creating or renaming throws ENOSPC although there is free space, as with a quota.
     case noSpace
-    /// Syncing throws EIO; the cache goes on showing the new content, as if it were clean, until it is
-    /// dropped (ext4).
+    /// Syncing throws EIO; the cache marks the new contents clean and keeps them until they are evicted
+    /// (ext4).
     case syncErrorKept
-    /// Syncing throws EIO; the old content is back at once (Btrfs).
+    /// Syncing throws EIO; the old contents are restored immediately (Btrfs).
     case syncErrorReverted
     /// Syncing succeeds, but nothing is durable; the next sync of the file throws EIO (ext4 with
     /// `data=journal`).
     case syncErrorLater
-    /// Syncing throws ENOSPC, from an allocation put off until then; otherwise like ``syncErrorKept``.
+    /// Syncing throws ENOSPC because of delayed allocation; otherwise like ``syncErrorKept``.
     case syncNoSpace
-    /// Syncing a folder throws EIO; any of its changes are durable, the others are not yet.
+    /// Syncing a directory throws EIO; any subset of its changes is durable, and the rest is still pending.
     case folderSyncError
     /// Creating, opening, renaming, removing, locking or listing throws EIO.
     case nameError
-    /// One bit of what is durable flips.
+    /// One bit of durable data flips.
     case bitRot
-    /// A durable sector can't be read any more (EIO) until it is written anew.
+    /// Reading a durable sector throws EIO until the sector is rewritten.
     case unreadableSector
 
-    /// Whether nobody is told when it happens: what was acknowledged as durable may be gone on this disk, or
-    /// seem so to a node that starts, which comes to the same.
+    /// Whether the fault occurs without an error. Data acknowledged as durable may then be lost, or,
+    /// equivalently, appear lost to a starting node.
     public var isSilent: Bool {
         switch self {
         case .staleRead, .flippedRead, .lostWrite, .misdirectedWrite, .syncErrorLater, .bitRot,
@@ -46,7 +46,7 @@ public enum DiskFault: Int, CaseIterable, Sendable {
         }
     }
 
-    /// Whether who syncs is told at once that it did not succeed.
+    /// Whether the fault makes a sync return an error immediately.
     var failsSync: Bool {
         switch self {
         case .syncErrorKept, .syncErrorReverted, .syncNoSpace, .folderSyncError: true
@@ -55,11 +55,11 @@ public enum DiskFault: Int, CaseIterable, Sendable {
     }
 }
 
-/// Kinds of files, told by the ends of their names: which of them faults befall.
+/// Kinds of files, identified by their suffixes. Used to select the files that faults affect.
 public struct FileKinds: OptionSet, Sendable {
     /// A bit for each kind.
     public let rawValue: UInt8
-    /// Makes the set with these bits.
+    /// Creates a set from its bits.
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// Segments of the log, `*.log`.
@@ -68,9 +68,9 @@ public struct FileKinds: OptionSet, Sendable {
     public static let spares = FileKinds(rawValue: 2)
     /// Checkpoints, `*.checkpoint`.
     public static let checkpoints = FileKinds(rawValue: 4)
-    /// Files in the making, `*.tmp`.
+    /// Temporary files, `*.tmp`.
     public static let temporaries = FileKinds(rawValue: 8)
-    /// The file that says whose folder it is, `identity`.
+    /// The file `identity`, which records the owner of the data directory.
     public static let identity = FileKinds(rawValue: 16)
     /// All other files.
     public static let others = FileKinds(rawValue: 32)
@@ -90,14 +90,14 @@ public struct FileKinds: OptionSet, Sendable {
     }
 }
 
-/// How often each fault happens, in operations of the kind it can befall.
+/// The rate of each fault, relative to the operations that it can affect.
 public struct DiskFaults: Sendable, Equatable, ExpressibleByDictionaryLiteral, CustomStringConvertible {
-    /// The files that are befallen. Syncs of folders concern all.
+    /// The kinds of files that faults affect. Directory syncs are always affected.
     public var kinds = FileKinds.all
     private var rates: [Int]
     private static let zeros = [Int](repeating: 0, count: DiskFault.allCases.count)
 
-    /// Makes faults from rates in a million operations; those that aren't named don't happen.
+    /// Creates the rates, given per million operations. Faults that are not listed never occur.
     public init(dictionaryLiteral elements: (DiskFault, Int)...) {
         rates = elements.isEmpty ? Self.zeros : [Int](repeating: 0, count: Self.zeros.count)
         for (fault, rate) in elements { self[fault] = rate }
@@ -106,13 +106,13 @@ public struct DiskFaults: Sendable, Equatable, ExpressibleByDictionaryLiteral, C
     /// No faults.
     public static let none: DiskFaults = [:]
 
-    /// How often a fault happens in a million operations: 0 to 1,000,000.
+    /// The rate of a fault per million operations, from 0 to 1,000,000.
     public subscript(_ fault: DiskFault) -> Int {
         get { rates[fault.rawValue] }
         set { rates[fault.rawValue] = max(0, min(1_000_000, newValue)) }
     }
 
-    /// Whether nothing ever happens.
+    /// Whether all rates are zero.
     public var isNone: Bool { rates.allSatisfy { $0 == 0 } }
 
     /// As in `lostWrite 20, bitRot 3`, or `none`.
@@ -122,13 +122,14 @@ public struct DiskFaults: Sendable, Equatable, ExpressibleByDictionaryLiteral, C
     }
 }
 
-/// A fault that happened: for the trace, and so that the engine knows what this disk may have lost.
+/// A record of a fault that occurred. It is used for the trace, and lets the engine know what the disk may
+/// have lost.
 public struct DiskInjury: Sendable, Equatable, CustomStringConvertible {
-    /// What happened.
+    /// The fault that occurred.
     public let fault: DiskFault
-    /// To which file or folder.
+    /// The affected file or directory.
     public let path: String
-    /// To which of its bytes; empty if that means nothing.
+    /// The affected bytes; empty if not applicable.
     public let bytes: Range<Int>
 
     /// As in `lostWrite /data/log/0000000000000001.log 512..<1024`.

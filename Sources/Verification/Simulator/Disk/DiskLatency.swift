@@ -2,20 +2,20 @@ public import Primitives
 
 /// How long the operations of a ``SimulatedDisk`` take.
 public struct DiskLatency: Sendable, Equatable {
-    /// Every operation.
+    /// The base latency of every operation.
     public var call: Instant.Span
-    /// A sync of a file or folder, in addition; each takes between half and one and a half times as long.
+    /// The additional latency of a file or directory sync. Each sync takes 0.5 to 1.5 times this.
     public var sync: Instant.Span
-    /// Moving a mebibyte from the platter (when it is read) or to it (when it is synced).
+    /// The time to transfer one mebibyte from the disk (on a read) or to it (on a sync).
     public var perMebibyte: Instant.Span
-    /// How many of a million operations stall.
+    /// The number of stalls per million operations.
     public var stallsPerMillion: Int
     /// How long a stall lasts.
     public var stall: Range<Instant.Span>
-    /// A slow disk takes so many times as long, stalls apart.
+    /// A multiplier for all latencies except stalls, to simulate a slow disk.
     public var factor: Int
 
-    /// Makes a latency; without arguments that of a plain solid-state disk, which never stalls.
+    /// Creates a latency model. The defaults describe an ordinary SSD that never stalls.
     public init(
         call: Instant.Span = .microseconds(2), sync: Instant.Span = .microseconds(400),
         perMebibyte: Instant.Span = .milliseconds(2), stallsPerMillion: Int = 0,
@@ -29,6 +29,6 @@ public struct DiskLatency: Sendable, Equatable {
         self.factor = factor
     }
 
-    /// Everything takes no time.
+    /// No latency at all.
     public static let none = DiskLatency(call: .zero, sync: .zero, perMebibyte: .zero)
 }

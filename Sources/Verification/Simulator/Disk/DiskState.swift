@@ -1,12 +1,11 @@
-// All files and folders of a simulated disk, as a value: a copy is an image of the disk and shares what
-// isn't changed.
+// All files and directories of a simulated disk, as a value type. A copy is a disk image that shares
+// unchanged data with the original.
 
 import Primitives
 import WAL
 
-/// Files and folders.
 struct DiskState: Sendable {
-    /// The place of a name.
+    /// The location of a directory entry.
     struct Place {
         var folder: Int
         var name: String
@@ -15,29 +14,30 @@ struct DiskState: Sendable {
     private(set) var folders = [SimulatedFolder(path: "")]
     var files: [SimulatedFile] = []
     private var free: [NameTarget] = []
-    /// How many handles each file is open under; those beyond the end, none.
+    /// The number of open handles of each file; zero for files past the end of the array.
     private var opens: [Int32] = []
-    /// What the files take that have a name or are open.
+    /// The space used by files that are linked or open.
     private(set) var used = 0
-    /// How many files have no name any more in the cache, but are open or may come back in a crash.
+    /// The number of files that are unlinked in the cache, but are still open or could reappear after a
+    /// crash.
     private var unlinked = 0
 
-    // MARK: - Names
+    // MARK: - Directory entries
 
-    /// The folder with this path.
+    /// Returns the index of the directory at `path`.
     func folder(_ path: Substring) -> Int? {
         var path = path
         while path.utf8.last == 47 { path.removeLast() }
         return folders.firstIndex { $0.isThere && $0.path == path }
     }
 
-    /// Paths begin at the root, with a slash or without.
+    /// Adds a leading slash if needed. All paths are relative to the root.
     static func absolute(_ path: String) -> String {
         if path.utf8.first == 47 { return path }
         return path == "." ? "/" : "/" + path
     }
 
-    /// The folder and name that a path says; nil if there is no such folder.
+    /// Splits a path into directory and name. Returns nil if the directory does not exist.
     func place(of path: String) -> Place? {
         let path = Self.absolute(path)
         guard let slash = path.utf8.lastIndex(of: 47), let folder = folder(path[..<slash]) else {
@@ -48,7 +48,7 @@ struct DiskState: Sendable {
 
     func target(_ place: Place) -> NameTarget? { folders[place.folder].names[place.name] }
 
-    /// The file with this path, as the cache shows it.
+    /// Returns the file at `path`, as seen through the cache.
     func file(_ path: String) -> Int? {
         guard let place = place(of: path), let target = target(place), target >= 0 else { return nil }
         return Int(target)
@@ -76,7 +76,7 @@ struct DiskState: Sendable {
         return number
     }
 
-    /// Gives a file a name; whatever had it loses it.
+    /// Gives a file a name, unlinking the file that had that name.
     mutating func link(_ number: Int, _ place: Place, isDurable: Bool = false) {
         if let replaced = target(place), replaced != NameTarget(number) { unlinked(Int(replaced)) }
         let change = NameChange.put(place.name, NameTarget(number))
@@ -109,7 +109,7 @@ struct DiskState: Sendable {
 
     // MARK: - Files
 
-    /// Runs `body` on a file and keeps account of the space it takes.
+    /// Runs `body` on a file and updates the used space.
     @inline(__always)
     mutating func change(_ number: Int, _ body: (inout SimulatedFile) -> Void) {
         let before = files[number].space
@@ -131,7 +131,7 @@ struct DiskState: Sendable {
         sweep()
     }
 
-    /// Frees the files that no name stands for, nor may after a crash.
+    /// Frees the files that have no directory entry and cannot regain one in a crash.
     private mutating func sweep() {
         var isNeeded = files.indices.map { files[$0].isLinked || isOpen($0) || files[$0].isFree }
         for folder in folders {
@@ -150,9 +150,9 @@ struct DiskState: Sendable {
         free.append(NameTarget(number))
     }
 
-    // MARK: - The end of a process
+    // MARK: - Crashes
 
-    /// The process is gone, and its handles with it.
+    /// Closes all handles of the process.
     mutating func endProcess() {
         let wasOpen = opens
         opens = []
@@ -163,10 +163,10 @@ struct DiskState: Sendable {
         sweep()
     }
 
-    /// The power fails; afterwards cache and platter are the same.
+    /// Simulates a power failure. Afterwards the cache matches the disk.
     mutating func loseUnsynced(_ fate: inout CrashFate) {
         opens = []
-        // What isn't changed is shared with the disk that this is a copy of: so nothing is touched in vain.
+        // Touch only what must change, so that the rest stays shared with the disk that this is a copy of.
         if unlinked > 0 || folders.contains(where: { !$0.pending.isEmpty }) { loseNames(&fate) }
         for number in files.indices where files[number].isUnsettled || files[number].hasLateError {
             change(number) { $0.crash(&fate) }
@@ -178,7 +178,7 @@ struct DiskState: Sendable {
         var isNamed = [Bool](repeating: false, count: files.count)
         var isReached = [Bool](repeating: false, count: folders.count)
         isReached[0] = true
-        // A folder comes after the one that it is in.
+        // A directory always has a higher index than its parent.
         for number in folders.indices where isReached[number] {
             for row in folders[number].names.rows {
                 if row.target < 0 {
@@ -208,10 +208,10 @@ struct DiskState: Sendable {
         files[number].kind = FileKinds(path: path)
     }
 
-    // MARK: - Looking
+    // MARK: - Inspection
 
-    /// The files and folders (these with a slash at the end and no file) that are there, or would be if all
-    /// that isn't synced were lost, by path.
+    /// Returns all files and directories, sorted by path; with `durable`, those that would remain if all
+    /// unsynced changes were lost. A directory has a trailing slash and no file.
     func paths(durable: Bool) -> [(path: String, file: Int?)] {
         var result: [(path: String, file: Int?)] = []
         var isReached = [Bool](repeating: false, count: folders.count)
@@ -230,7 +230,7 @@ struct DiskState: Sendable {
         return result.sorted { $0.path < $1.path }
     }
 
-    /// What the platter holds of a file.
+    /// Returns a file's contents on disk.
     func platter(of number: Int) -> [UInt8] {
         guard files[number].isUnsettled else { return files[number].bytes }
         var platter = files[number]
@@ -238,7 +238,7 @@ struct DiskState: Sendable {
         return platter.bytes
     }
 
-    /// A number that two disks share if the same files and bytes are durable on both.
+    /// Returns a digest of the durable files and their contents.
     func durableDigest() -> UInt64 {
         var digest: UInt64 = 0
         for (path, number) in paths(durable: true) {
@@ -249,7 +249,7 @@ struct DiskState: Sendable {
     }
 }
 
-/// Adds bytes and their number to a digest.
+/// Adds the bytes and their count to a digest.
 private func mix(_ bytes: [UInt8], into digest: inout UInt64) {
     func add(_ word: UInt64) {
         digest = (digest ^ word) &* 0x9e37_79b9_7f4a_7c15

@@ -1,26 +1,26 @@
 public import Primitives
 public import WAL
 
-/// The disk of one simulated node over its whole life, crashes and restarts included.
+/// The disk of one simulated node, which persists across its crashes and restarts.
 ///
-/// A write is durable after ``sync(_:)`` of its file, a name after ``syncDirectory(_:)`` of its folder; until
-/// then both are in the cache alone. What becomes of that when the power fails is drawn, sector by sector and
-/// name by name. All that happens depends on nothing but the seed, the generators that are handed in, and the
-/// calls. Interrupted calls and short reads and writes are not simulated: they don't reach beyond the real
-/// disk's own code.
+/// A write is durable after ``sync(_:)`` of its file, and a directory entry after ``syncDirectory(_:)`` of
+/// its directory; until then both exist only in the cache. In a power failure, each unsynced sector and entry
+/// is kept or lost at random. All behaviour is determined by the seed, the generators passed in and the
+/// sequence of calls. Interrupted calls and short reads and writes are not simulated, because the real disk
+/// implementation hides them from its callers.
 public final class SimulatedDisk {
-    /// The code of errors that mean that the process is dead: no operating system has it.
+    /// The error code that means that the process has crashed. No operating system uses it.
     public static let crashed: Int32 = 999
 
     private var core: DiskCore
 
-    /// An empty disk, apart from these folders (and those they are in), which are durable.
+    /// Creates a disk that is empty except for these durable directories and their parents.
     public init(seed: UInt64, folders: [String] = []) {
         core = DiskCore(seed: seed)
         for folder in folders { core.makeFolders(folder) }
     }
 
-    /// A disk with what the image holds.
+    /// Creates a disk with the contents of an image.
     public convenience init(image: DiskImage, seed: UInt64) {
         self.init(seed: seed)
         core.state = image.state
@@ -28,7 +28,7 @@ public final class SimulatedDisk {
 
     // MARK: - Knobs
 
-    /// What goes wrong by chance.
+    /// The rates of random faults.
     public var faults: DiskFaults {
         get { core.faults }
         set { core.faults = newValue }
@@ -38,39 +38,39 @@ public final class SimulatedDisk {
         get { core.latency }
         set { core.latency = newValue }
     }
-    /// How many bytes files may take, in blocks of 4 KiB; may be changed at any time. Calls that need more
-    /// throw ENOSPC, and when nothing is left creating and renaming do so now and then.
+    /// The disk's capacity in bytes, which is allocated in blocks of 4 KiB; it can be changed at any time.
+    /// Calls that need more space throw ENOSPC, and on a full disk creating and renaming sometimes do too.
     public var capacity: Int {
         get { core.capacity }
         set { core.capacity = newValue }
     }
-    /// Whether everything that changes something throws EROFS, apart from syncs.
+    /// Whether all mutating operations except syncs throw EROFS.
     public var isReadOnly: Bool {
         get { core.isReadOnly }
         set { core.isReadOnly = newValue }
     }
-    /// Whether a power failure may leave rubbish in sectors that were being written.
+    /// Whether a power failure may garble sectors that were being written.
     public var garblesSectors: Bool {
         get { core.garblesSectors }
         set { core.garblesSectors = newValue }
     }
 
-    /// Lets a fault happen once, at the next operation that it can befall and that concerns a file of these
-    /// kinds, after `skipping` such operations.
+    /// Injects a fault once, into the next applicable operation on a file of these kinds, after `skipping`
+    /// such operations.
     public func inject(_ fault: DiskFault, skipping: Int = 0, in kinds: FileKinds = .all) {
         core.inject(fault, skipping: skipping, in: kinds)
     }
 
-    /// Takes back what was asked for with ``inject(_:skipping:in:)`` and hasn't happened yet.
+    /// Cancels the faults from ``inject(_:skipping:in:)`` that have not occurred yet.
     public func cancelInjections() { core.cancelInjections() }
 
-    /// Turns a bit over in the durable bytes of some file of these kinds. False if there are none.
+    /// Flips a random durable bit in a file of these kinds. Returns false if there is none.
     @discardableResult
     public func rot(_ kinds: FileKinds = .all, using random: inout SeededGenerator) -> Bool {
         core.rot(kinds, using: &random)
     }
 
-    /// Turns a bit over that is durable; does nothing if there is no such file or byte.
+    /// Flips a durable bit. Does nothing if the file or byte does not exist.
     public func flip(bit: Int, ofByte offset: Int, in path: String) {
         guard let number = core.state.file(path), offset < core.state.files[number].bytes.count else {
             return
@@ -78,33 +78,33 @@ public final class SimulatedDisk {
         core.state.files[number].flip(bit: bit, ofByte: offset)
     }
 
-    /// Where the last write to a segment of the log that was synced begins, and in which file; nil if there
-    /// is none.
+    /// The file and offset of the last synced write to a log segment, or nil if there is none.
     public var lastSyncedWrite: (path: String, offset: Int)? {
         core.synced.map { (core.state.files[$0.file].path, $0.offset) }
     }
 
-    /// Makes a durable sector of some file of these kinds unreadable. False if there is none.
+    /// Makes a random durable sector in a file of these kinds unreadable. Returns false if there is none.
     @discardableResult
     public func spoil(_ kinds: FileKinds = .all, using random: inout SeededGenerator) -> Bool {
         core.spoil(kinds, using: &random)
     }
 
-    // MARK: - Dying
+    // MARK: - Crashes
 
-    /// Lets the process die in the middle of a change: of the next one if `count` is 0. A write is then done
-    /// up to some byte, a sync in some sectors, anything else or nothing at all.
+    /// Crashes the process during a mutating operation, after `count` others have completed. An interrupted
+    /// write has written a prefix, an interrupted sync has flushed some sectors, and any other operation has
+    /// either full effect or none.
     public func die(after count: Int) { core.deathAt = core.changes + count + 1 }
 
-    /// Whether the process died in the middle of an operation: every call throws ``crashed`` until
-    /// ``crash(using:power:)``.
+    /// Whether the process crashed during an operation. If so, every call throws ``crashed`` until
+    /// ``crash(using:power:)`` is called.
     public var isDead: Bool { core.isDead }
 
-    /// The process dies, at once or because it is dead already, and its handles and locks with it: whoever
-    /// still has one gets ``crashed``.
+    /// Ends the process, whether or not it has already crashed, and releases its handles and locks. Using one
+    /// of its handles afterwards throws ``crashed``.
     ///
-    /// If the power fails, too, everything that isn't synced is kept or lost (or, of sectors, garbled) as
-    /// the generator decides. Otherwise the cache stays as it is.
+    /// With `power`, the power fails too, and the generator decides whether each unsynced change is kept,
+    /// lost or (for sectors) garbled. Otherwise the cache is preserved.
     public func crash(using random: inout SeededGenerator, power: Bool) {
         core.endLife()
         guard power else { return core.state.endProcess() }
@@ -114,11 +114,11 @@ public final class SimulatedDisk {
         core.counters.losses += fate.losses
     }
 
-    /// Another disk on which the power fails at this moment and all that isn't synced is lost. It is without
-    /// faults, latency and limits; this one doesn't notice. Costs little, whatever the files' sizes.
+    /// Returns a copy of the disk after a power failure that loses all unsynced data. The copy has no faults,
+    /// latency or limits, and this disk is unaffected. The cost does not depend on the file sizes.
     public func fork() -> SimulatedDisk { SimulatedDisk(image: snapshot(), seed: 0) }
 
-    /// Like ``fork()``, but what isn't synced is kept, lost or garbled as the generator decides.
+    /// Like ``fork()``, but the generator decides whether unsynced data is kept, lost or garbled.
     public func fork(using random: inout SeededGenerator) -> SimulatedDisk {
         var fate = CrashFate(using: &random, garbling: core.garblesSectors)
         let other = SimulatedDisk(seed: random.next())
@@ -127,7 +127,7 @@ public final class SimulatedDisk {
         return other
     }
 
-    /// Everything that is durable now, and nothing else.
+    /// Returns an image of the data that is durable now.
     public func snapshot() -> DiskImage {
         var image = core.state
         var fate = CrashFate.worst
@@ -135,67 +135,66 @@ public final class SimulatedDisk {
         return DiskImage(state: image)
     }
 
-    /// The process dies, and an old image of the disk takes the place of what it holds.
+    /// Ends the process and replaces the disk's contents with an image.
     public func restore(_ image: DiskImage) {
         core.endLife()
         core.state = image.state
     }
 
-    /// The process dies, and the disk is replaced by an empty one.
+    /// Ends the process and erases the disk.
     public func wipe() { restore(DiskImage(state: DiskState())) }
 
-    // MARK: - What has happened
+    // MARK: - Inspection
 
-    /// How long the operations since the last call have kept their caller waiting.
+    /// Returns and resets the total latency of the operations since the last call.
     public func takeConsumed() -> Instant.Span { core.takeConsumed() }
-    /// The faults that have happened since the last call, oldest first.
+    /// Returns and clears the faults that occurred since the last call, oldest first.
     public func takeInjuries() -> [DiskInjury] {
         defer { core.injuries.removeAll() }
         return core.injuries
     }
     /// Operations and faults so far.
     public var counters: DiskCounters { core.counters }
-    /// How many operations so far were changes: all but opening, reading, listing, asking for sizes, locking
+    /// The number of mutating operations so far: all except opening, reading, listing, size queries, locking
     /// and closing.
     public var changes: Int { core.changes }
-    /// How many bytes the files take, in blocks of 4 KiB.
+    /// The space used by files, in bytes, allocated in blocks of 4 KiB.
     public var usedBytes: Int { core.state.used }
-    /// How many bytes files may still take.
+    /// The free space in bytes.
     public var freeBytes: Int { core.freeBytes }
-    /// How many handles the process has.
+    /// The number of open handles.
     public var openFiles: Int { core.openFiles }
-    /// Whether all sectors and names are synced, so that a power failure changes nothing.
+    /// Whether all sectors and directory entries are synced, so that a power failure would change nothing.
     public var isSettled: Bool {
         core.state.files.allSatisfy { !$0.isUnsettled } && core.state.folders.allSatisfy(\.pending.isEmpty)
     }
-    /// A number that two disks share if the same files, bytes and folders are durable on both.
+    /// A digest of the durable files, their contents and the directories.
     public var durableDigest: UInt64 { core.state.durableDigest() }
 
-    /// A file's bytes as the cache shows them; nil if there is no such file.
+    /// Returns a file's contents as seen through the cache, or nil if it does not exist.
     public func contents(_ path: String) -> [UInt8]? {
         core.state.file(path).map { core.state.files[$0].bytes }
     }
 
-    /// A file's bytes as a power failure now would leave them if all that isn't synced were lost; nil if
-    /// there would be no such file.
+    /// Returns a file's contents if all unsynced data were lost now, or nil if the file would not exist.
     public func durableContents(_ path: String) -> [UInt8]? {
         let path = DiskState.absolute(path)
         let found = core.state.paths(durable: true).first { $0.path == path }
         return found?.file.map { core.state.platter(of: $0) }
     }
 
-    /// All that a power failure now would leave if all that isn't synced were lost, in order: the bytes of
-    /// files, and folders (with a slash at the end) without bytes.
+    /// Returns everything that would remain if all unsynced data were lost now, sorted by path. Directories
+    /// have a trailing slash and no bytes.
     public func durableTree() -> [(path: String, bytes: [UInt8]?)] {
         core.state.paths(durable: true).map { ($0.path, $0.file.map { core.state.platter(of: $0) }) }
     }
 
-    /// The paths of files whose names end like this, in order.
+    /// Returns the sorted paths of the files with this suffix.
     public func paths(ending suffix: String = "") -> [String] {
         core.state.paths(durable: false).filter { $0.file != nil && $0.path.hasSuffix(suffix) }.map(\.path)
     }
 
-    /// Puts a file there, or other bytes into it, all durable; makes folders as needed.
+    /// Durably creates or overwrites a file, creating directories as needed.
     public func put(_ path: String, _ bytes: [UInt8]) {
         let path = DiskState.absolute(path)
         if let slash = path.utf8.lastIndex(of: 47) { core.makeFolders(String(path[..<slash])) }
@@ -209,7 +208,7 @@ public final class SimulatedDisk {
     }
 }
 
-/// What is durable on a ``SimulatedDisk`` at some moment. Copies share what they have in common.
+/// The durable contents of a ``SimulatedDisk`` at one point in time. Copies share their common data.
 public struct DiskImage: Sendable {
     let state: DiskState
 
@@ -218,21 +217,20 @@ public struct DiskImage: Sendable {
 }
 
 extension DiskError {
-    /// Whether the simulated process is dead: the engine meant this to happen, and it says nothing about the
-    /// disk.
+    /// Whether this error is a crash injected by the simulator, rather than a disk failure.
     public var isSimulatedCrash: Bool { code == SimulatedDisk.crashed }
 }
 
 // MARK: - Disk
 
 extension SimulatedDisk: Disk {
-    /// Creates an empty file or empties the one that is there.
+    /// Creates an empty file, or truncates an existing one.
     public func create(_ path: String) throws(DiskError) -> DiskFile { try core.create(path) }
-    /// Opens a file that is there.
+    /// Opens an existing file.
     public func open(_ path: String) throws(DiskError) -> DiskFile { try core.open(path) }
-    /// Gives a handle back, and its lock. Those of a dead process are gone already.
+    /// Closes a handle and releases its lock. Does nothing for the handles of a crashed process.
     public func close(_ file: DiskFile) { core.close(file) }
-    /// A file's length.
+    /// Returns a file's size.
     public func size(of file: DiskFile) throws(DiskError) -> Int { try core.size(of: file) }
     /// Reads from the cache.
     public func read(_ file: DiskFile, at offset: Int, into buffer: inout [UInt8]) throws(DiskError) -> Int {
@@ -242,26 +240,26 @@ extension SimulatedDisk: Disk {
     public func write(_ bytes: [UInt8], to file: DiskFile, at offset: Int) throws(DiskError) {
         try core.write(bytes, to: file, at: offset)
     }
-    /// Makes a file longer and takes the space for it.
+    /// Extends a file and reserves the space for it.
     public func allocate(_ file: DiskFile, count: Int) throws(DiskError) {
         try core.allocate(file, count: count)
     }
-    /// Makes a file's bytes and length durable.
+    /// Makes a file's contents and size durable.
     public func sync(_ file: DiskFile) throws(DiskError) { try core.sync(file) }
-    /// Syncs, and reads anew from the platter what the cache only takes for clean.
+    /// Syncs a file, and reloads from disk the cached sectors that are wrongly marked clean.
     public func settle(_ file: DiskFile) throws(DiskError) { try core.settle(file) }
-    /// Makes a folder's changes durable.
+    /// Makes a directory's changes durable.
     public func syncDirectory(_ path: String) throws(DiskError) { try core.syncDirectory(path) }
-    /// Renames a file within its folder.
+    /// Renames a file within its directory.
     public func rename(_ path: String, to newPath: String) throws(DiskError) {
         try core.rename(path, to: newPath)
     }
-    /// Removes a file; who has it open may go on reading and writing it.
+    /// Removes a file. Open handles can still read and write it.
     public func remove(_ path: String) throws(DiskError) { try core.remove(path) }
-    /// The names in a folder, in a different order each time.
+    /// Returns the names in a directory, in random order.
     public func list(_ directory: String) throws(DiskError) -> [String] { try core.list(directory) }
-    /// Makes a folder; does nothing if it is there.
+    /// Creates a directory, unless it exists.
     public func createDirectory(_ path: String) throws(DiskError) { try core.createDirectory(path) }
-    /// Locks a file, creating it if it isn't there, until the handle is given back or the process dies.
+    /// Locks a file, creating it if needed, until the handle is closed or the process ends.
     public func lock(_ path: String) throws(DiskError) -> DiskFile { try core.lock(path) }
 }

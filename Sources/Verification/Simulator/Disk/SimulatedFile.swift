@@ -1,61 +1,60 @@
-// One file of a simulated disk: its bytes as the cache shows them, and beside them the platter's bytes of
-// those sectors in which the two differ. So a sync only forgets, and a crash only touches what was written.
+// A file of a simulated disk stores its cached contents, plus the on-disk contents of the sectors that
+// differ. A sync therefore only discards data, and a crash touches only the sectors that were written.
 
 import Primitives
 
-/// The bytes of a file, in the cache and on the platter.
+/// A file's contents, in the cache and on disk.
 struct SimulatedFile: Sendable {
     static let sectorBytes = 512
-    /// Space is given out in blocks of this size.
+    /// The unit of space allocation.
     static let blockBytes = 4096
 
-    /// What the platter holds of a sector: `count` bytes from `start` in an array beside it, then zeros.
+    /// The on-disk contents of a sector: `count` bytes from `start` in a separate array, followed by zeros.
     struct Saved: Sendable {
         var sector: Int32
         var start: Int32
         var count: Int32
     }
 
-    /// What is known of a sector.
+    /// The state of a sector.
     struct Mark: OptionSet, Sendable {
         let rawValue: UInt8
-        /// The platter's content is not the cache's; there is a ``Saved`` for it.
+        /// The disk differs from the cache, and a ``SavedSector`` holds the on-disk contents.
         static let differs = Mark(rawValue: 1)
-        /// It was written since the last sync.
+        /// The sector was written since the last sync.
         static let written = Mark(rawValue: 2)
-        /// The cache takes it for clean, so that no sync will bring it to the platter: only with `differs`.
+        /// The cache treats the sector as clean, so no sync will write it. Only set together with `differs`.
         static let detached = Mark(rawValue: 4)
     }
 
-    /// What the cache shows.
+    /// The cached contents.
     private(set) var bytes: [UInt8] = []
-    /// The length after the last sync.
+    /// The size at the last sync.
     private(set) var durableSize = 0
-    /// The shortest length since the last sync.
+    /// The smallest size since the last sync.
     private var lowestSize = 0
-    /// For each sector of the cache and of the platter.
+    /// The flags of each sector that exists in the cache or on disk.
     private var marks: [Mark] = []
-    /// One for each sector that differs.
+    /// One entry for each sector that differs.
     private(set) var saved: [Saved] = []
     private var savedBytes: [UInt8] = []
-    /// What the last sync replaced.
+    /// The sectors that the last sync overwrote.
     private var older: [Saved] = []
     private var olderBytes: [UInt8] = []
-    /// Whether some sector is detached.
+    /// Whether any sector is detached.
     private(set) var hasDetached = false
-    /// Sectors that can't be read.
     private var unreadable: [Int32] = []
 
-    // What the file system knows of it.
+    // File system metadata.
 
-    /// One of its paths; the last one it had if it has none.
+    /// One of the file's paths, or its last path if it is unlinked.
     var path = ""
     var kind = FileKinds.others
-    /// Whether the cache shows a name for it.
+    /// Whether the file has a directory entry in the cache.
     var isLinked = false
-    /// The next sync throws.
+    /// Whether the next sync throws.
     var hasLateError = false
-    /// Whether this place in the table of files is free.
+    /// Whether this slot in the file table is free.
     var isFree = false
 
     init(_ bytes: [UInt8] = []) {
@@ -67,19 +66,19 @@ struct SimulatedFile: Sendable {
 
     static func sectors(_ count: Int) -> Int { (count + sectorBytes - 1) / sectorBytes }
 
-    /// What the file takes on disk.
+    /// The space that the file uses on disk.
     @inline(__always)
     var space: Int { Self.space(bytes.count) }
 
     static func space(_ count: Int) -> Int { (count + blockBytes - 1) & ~(blockBytes - 1) }
 
-    /// Whether a power failure may change it.
+    /// Whether a power failure could change the file.
     @inline(__always)
     var isUnsettled: Bool { !saved.isEmpty || durableSize != bytes.count }
 
     // MARK: - Reading and writing
 
-    // Inlined, so that a call on a file in the table touches what it needs and doesn't copy the whole.
+    // Inlined, so that calling it on an element of the file table does not copy the whole value.
 
     @inline(__always)
     func read(at offset: Int, into buffer: inout [UInt8]) -> Int {
@@ -89,7 +88,7 @@ struct SimulatedFile: Sendable {
         return count
     }
 
-    /// Writes the first `count` of `new`.
+    /// Writes the first `count` bytes of `new`.
     mutating func write(_ new: [UInt8], count: Int, at offset: Int) {
         guard count > 0 else { return }
         let end = offset + count
@@ -98,7 +97,7 @@ struct SimulatedFile: Sendable {
         copyBytes(new, from: 0, count: count, to: &bytes, at: offset)
     }
 
-    /// Makes it at least so long.
+    /// Extends the file to at least `count` bytes.
     mutating func extend(to count: Int) {
         guard bytes.count < count else { return }
         bytes.append(contentsOf: repeatElement(0, count: count - bytes.count))
@@ -122,7 +121,7 @@ struct SimulatedFile: Sendable {
         if !unreadable.isEmpty { unreadable.removeAll { (first...last).contains(Int($0)) } }
     }
 
-    /// Puts the platter's bytes of these sectors aside, if that hasn't happened yet, and sets their marks.
+    /// Saves the on-disk contents of these sectors, unless already saved, and sets their flags.
     private mutating func save(_ first: Int, through last: Int, marking mark: Mark) {
         var sector = first
         while sector <= last {
@@ -151,7 +150,7 @@ struct SimulatedFile: Sendable {
 
     // MARK: - Syncing
 
-    /// Everything becomes durable but what is detached.
+    /// Makes everything durable except detached sectors.
     mutating func flush() {
         if hasDetached {
             keepSaved { _, mark in mark.contains(.detached) }
@@ -165,8 +164,8 @@ struct SimulatedFile: Sendable {
         lowestSize = bytes.count
     }
 
-    /// Written sectors become durable or not, one by one, and so does the length; where `fails`, the cache
-    /// takes those that didn't for clean, and at least one didn't.
+    /// Makes a random subset of the written sectors durable, and possibly the size. With `fails`, at least
+    /// one sector is not flushed, and the cache marks those that were not as clean.
     mutating func flushSome(using random: inout SeededGenerator, fails: Bool) {
         let written = saved.count { marks[Int($0.sector)] == [.differs, .written] }
         guard written > 0 || durableSize != bytes.count else { return }
@@ -199,7 +198,7 @@ struct SimulatedFile: Sendable {
         }
     }
 
-    /// Forgets the platter's content of those sectors for which `isKept` is false: they are durable.
+    /// Discards the saved contents of the sectors for which `isKept` is false, which makes them durable.
     private mutating func keepSaved(_ isKept: (Saved, Mark) -> Bool) {
         var kept: [Saved] = []
         hasDetached = false
@@ -213,7 +212,7 @@ struct SimulatedFile: Sendable {
             }
         }
         saved = kept
-        // What detached sectors leave behind must not pile up.
+        // Detached sectors keep the buffer alive, so compact it before it grows too large.
         if savedBytes.count > 2 * Self.sectorBytes * (kept.count + 32) || kept.isEmpty { compactSaved() }
     }
 
@@ -232,23 +231,23 @@ struct SimulatedFile: Sendable {
         savedBytes.removeAll(keepingCapacity: true)
     }
 
-    /// What the cache takes for clean is read anew from the platter.
+    /// Reloads the detached sectors from disk.
     mutating func dropClean() {
         guard hasDetached else { return }
         for entry in saved where marks[Int(entry.sector)].contains(.detached) { revert(entry) }
         keepSaved { _, mark in !mark.contains(.detached) }
     }
 
-    // MARK: - Losing
+    // MARK: - Data loss
 
-    /// Everything is as it was at the last sync.
+    /// Reverts the file to its state at the last sync.
     mutating func revertAll() {
         resize(to: durableSize)
         for entry in saved { revert(entry) }
         settle()
     }
 
-    /// The power fails.
+    /// Simulates a power failure.
     mutating func crash(_ fate: inout CrashFate) {
         hasLateError = false
         guard isUnsettled else { return }
@@ -274,7 +273,7 @@ struct SimulatedFile: Sendable {
         settle()
     }
 
-    /// The cache and the platter are the same from now on.
+    /// Makes the cached contents the durable contents.
     private mutating func settle() {
         forgetSaved()
         older.removeAll()
@@ -290,7 +289,7 @@ struct SimulatedFile: Sendable {
         if count > bytes.count { bytes.append(contentsOf: repeatElement(0, count: count - bytes.count)) }
     }
 
-    /// The bytes of an entry's sector that the cache has.
+    /// Returns the range of cached bytes in an entry's sector.
     private func range(of entry: Saved) -> Range<Int> {
         let start = min(Int(entry.sector) * Self.sectorBytes, bytes.count)
         return start..<min(start + Self.sectorBytes, bytes.count)
@@ -307,13 +306,13 @@ struct SimulatedFile: Sendable {
 
     // MARK: - Damage
 
-    /// What was just written at these bytes never reaches the platter.
+    /// Makes a write to this range never reach the disk.
     mutating func lose(_ written: Range<Int>) {
         for sector in sectors(of: written) { marks[sector] = [.differs, .detached] }
         hasDetached = true
     }
 
-    /// What was just written at these bytes reaches other sectors of the platter instead, from `start` on.
+    /// Makes a write to this range land in other sectors on disk, beginning with sector `start`.
     mutating func misdirect(_ written: Range<Int>, to start: Int) {
         let sectors = sectors(of: written)
         lose(written)
@@ -338,7 +337,7 @@ struct SimulatedFile: Sendable {
         }
     }
 
-    /// Turns a bit of the platter over.
+    /// Flips a bit on disk.
     mutating func flip(bit: Int, ofByte offset: Int) {
         let sector = offset / Self.sectorBytes
         guard marks[sector].contains(.differs) else {
@@ -350,7 +349,7 @@ struct SimulatedFile: Sendable {
         if place < Int(entry.count) { savedBytes[Int(entry.start) + place] ^= 1 << UInt8(bit) }
     }
 
-    /// Other bytes, all durable.
+    /// Durably replaces the contents.
     mutating func replace(by new: [UInt8]) {
         bytes = new
         unreadable = []
@@ -374,15 +373,15 @@ struct SimulatedFile: Sendable {
         range.lowerBound / Self.sectorBytes..<Self.sectors(range.upperBound)
     }
 
-    /// Whether it is known what sectors of these bytes held before the last sync (or, if they were written
-    /// since, what they hold on the platter).
+    /// Returns whether older contents are known for a sector in the range: those from before the last sync,
+    /// or those on disk if it was written since.
     func hasOlder(_ range: Range<Int>) -> Bool {
         let sectors = sectors(of: range)
         return saved.contains { sectors.contains(Int($0.sector)) }
             || older.contains { isShown($0) && sectors.contains(Int($0.sector)) }
     }
 
-    /// Puts that into `buffer`, which holds these bytes.
+    /// Overlays those older contents on `buffer`, which holds the bytes of `range`.
     func showOlder(_ range: Range<Int>, in buffer: inout [UInt8]) {
         for entry in older where isShown(entry) { overlay(entry, of: olderBytes, on: range, in: &buffer) }
         for entry in saved { overlay(entry, of: savedBytes, on: range, in: &buffer) }
@@ -404,7 +403,7 @@ struct SimulatedFile: Sendable {
     }
 }
 
-/// Copies `count` bytes of `source` from `start` on to `target` at `place`.
+/// Copies `count` bytes from `source` at `start` to `target` at `offset`.
 func copyBytes(_ source: [UInt8], from start: Int, count: Int, to target: inout [UInt8], at place: Int) {
     precondition(
         start >= 0 && place >= 0 && count >= 0 && count <= source.count - start

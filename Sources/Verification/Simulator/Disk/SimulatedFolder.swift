@@ -1,11 +1,11 @@
-// One folder of a simulated disk: its names as the cache shows them, as they are durable, and the changes
-// between the two.
+// A directory of a simulated disk: its cached entries, its durable entries, and the pending changes between
+// them.
 
-/// What a name stands for: a file (its place in the table of files) or a folder (the complement of its place
-/// in the table of folders).
+/// The target of a directory entry: a file's index in the file table, or the bitwise complement of a
+/// directory's index in the directory table.
 typealias NameTarget = Int32
 
-/// Names in order, so that nothing depends on a hash.
+/// Directory entries sorted by name, so that no behaviour depends on hashing.
 struct NameTable: Sendable {
     struct Row: Sendable {
         var name: String
@@ -14,7 +14,7 @@ struct NameTable: Sendable {
 
     private(set) var rows: [Row] = []
 
-    /// Where the name is, or where it belongs.
+    /// Returns the index of the name, or its insertion point.
     private func place(of name: String) -> Int {
         var low = 0
         var high = rows.count
@@ -46,11 +46,11 @@ struct NameTable: Sendable {
     }
 }
 
-/// A change of a folder.
+/// A change to a directory.
 enum NameChange: Sendable {
-    /// The target has this name from now on and no other; whatever had the name has none.
+    /// Makes this the target's only name, and unlinks the previous target of the name.
     case put(String, NameTarget)
-    /// The target has no name any more.
+    /// Unlinks the target.
     case drop(NameTarget)
 
     var target: NameTarget {
@@ -59,7 +59,7 @@ enum NameChange: Sendable {
         }
     }
 
-    /// The name that is given.
+    /// The new name, for `put`.
     var name: String? {
         switch self {
         case .put(let name, _): name
@@ -68,15 +68,15 @@ enum NameChange: Sendable {
     }
 }
 
-/// A folder's names.
+/// The entries of a directory.
 struct SimulatedFolder: Sendable {
-    /// From the root, without a slash at the end; empty for the root.
+    /// The absolute path without a trailing slash; empty for the root.
     let path: String
-    /// Whether the cache shows it.
+    /// Whether the directory exists in the cache.
     var isThere = true
     private(set) var names = NameTable()
     private(set) var durable = NameTable()
-    /// What was done since the last sync.
+    /// The changes since the last sync.
     private(set) var pending: [NameChange] = []
 
     init(path: String) { self.path = path }
@@ -86,21 +86,20 @@ struct SimulatedFolder: Sendable {
         pending.append(change)
     }
 
-    /// A change that is durable at once.
     mutating func settle(_ change: NameChange) {
         names.apply(change)
         durable.apply(change)
     }
 
-    /// What the cache shows becomes durable.
+    /// Makes the cached entries durable.
     mutating func flush() {
         guard !pending.isEmpty else { return }
         durable = names
         pending.removeAll(keepingCapacity: true)
     }
 
-    /// Some changes become durable. The others stay pending, but for those that a later one made void: they
-    /// would take a file or a name back to where it was before.
+    /// Makes some changes durable. The others stay pending, except those superseded by a later durable
+    /// change, which would otherwise move a file or name back.
     mutating func flushSome(_ isFlushed: [Bool]) {
         var rest: [NameChange] = []
         for (change, isFlushed) in zip(pending, isFlushed) {
@@ -114,7 +113,7 @@ struct SimulatedFolder: Sendable {
         pending = rest
     }
 
-    /// The power fails.
+    /// Simulates a power failure.
     mutating func crash(_ fate: inout CrashFate) {
         guard !pending.isEmpty else { return }
         flushSome(fate.kept(of: pending.count))

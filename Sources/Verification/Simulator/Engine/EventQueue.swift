@@ -1,85 +1,85 @@
 import Primitives
 
-/// Something that is due at some moment of virtual time. Small and without references, since every step of a
-/// run goes through the queue.
+/// An event scheduled at a point in virtual time. It is small and holds no references, because every step of
+/// a run goes through the queue.
 enum Due: Sendable {
-    /// A node loop has something to do: its deadline, or the end of being busy.
+    /// A node's event loop wakes up, at its deadline or when it is no longer busy.
     case wake(node: Int32, life: Int32)
-    /// A disk thread carries out what it took.
+    /// A log thread executes the commands that it has dequeued.
     case log(node: Int32, life: Int32)
-    /// The disk has done it.
+    /// The disk has completed the log commands.
     case logDone(node: Int32, life: Int32)
-    /// A disk thread looks whether there is something to do without a command.
+    /// A log thread wakes up for background work.
     case logWake(node: Int32, life: Int32)
-    /// A checkpoint thread carries out what it took.
+    /// A checkpoint thread executes the commands that it has dequeued.
     case checkpoint(node: Int32, life: Int32)
-    /// The disk has done it.
+    /// The disk has completed the checkpoint commands.
     case checkpointDone(node: Int32, life: Int32)
-    /// A checkpoint thread looks whether there is something to do without a command.
+    /// A checkpoint thread wakes up for background work.
     case checkpointWake(node: Int32, life: Int32)
     /// A process starts.
     case start(node: Int32, life: Int32)
-    /// A process has read its disk.
+    /// A process has recovered its state from disk.
     case started(node: Int32, life: Int32)
-    /// A paused process goes on.
+    /// A paused process resumes.
     case resume(node: Int32, life: Int32)
 
-    /// A request of a peer arrives; `copy` is 1 for a second copy.
+    /// A peer request arrives; `copy` is 1 for a duplicate.
     case request(post: Int32, generation: Int32, copy: Int32)
-    /// Its answer arrives.
+    /// The response to a peer request arrives.
     case answer(post: Int32, generation: Int32)
-    /// The sender hears that its connection is broken.
+    /// The sender detects that its connection broke.
     case broken(post: Int32, generation: Int32)
-    /// The receiver hears that the connection is gone.
+    /// The receiver detects that the connection closed.
     case gone(post: Int32, generation: Int32, copy: Int32)
     /// The oldest requests on a link may have timed out.
     case sweep(link: Int32)
-    /// A node sees the connections of a peer closed.
+    /// A node detects that a peer's connections have closed.
     case disconnected(node: Int32, life: Int32, peer: Int32)
-    /// A question for a part of a snapshot arrives.
+    /// A request for a snapshot chunk arrives.
     case ask(fetch: Int32, generation: Int32)
-    /// A part of a snapshot arrives.
+    /// A snapshot chunk arrives.
     case part(fetch: Int32, generation: Int32)
-    /// A fetch has failed or timed out; `attempt` tells a late one.
+    /// A fetch has failed or timed out; `attempt` identifies stale failures.
     case fetchFailed(fetch: Int32, generation: Int32, attempt: Int32)
 
-    /// A question of a node that has just started arrives.
+    /// The peer state request of a node that has just started arrives.
     case question(Int32)
-    /// The answer arrives, or the node hears that there is none.
+    /// The reply to a peer state request arrives, or the request fails.
     case testimony(question: Int32)
 
-    /// A client has thought.
+    /// A client's think time is over.
     case client(Int32)
     /// A client's request arrives at its node.
     case call(operation: Int32)
-    /// The answer arrives at the client.
+    /// The response arrives at the client.
     case reply(operation: Int32)
-    /// The client does not wait any longer.
+    /// The client times out.
     case giveUp(operation: Int32)
 
     /// A planned fault begins.
     case fault(Int32)
     /// A planned fault ends.
     case faultEnds(Int32)
-    /// A flapping partition changes.
+    /// A flapping partition toggles.
     case flap(Int32)
     /// The safety phase is over.
     case heal
-    /// The operator says who is to belong to the cluster.
+    /// The operator requests a membership change.
     case members(Int32)
-    /// A machine asks to be admitted.
+    /// A machine requests to join the cluster.
     case joins(Int32)
-    /// It fetches what the cluster holds.
+    /// A joining node fetches a backup of the cluster's state.
     case fetches(node: Int32, life: Int32)
-    /// A node is told that it belongs to the cluster no more.
+    /// A node is notified that it was removed from the cluster.
     case goodbye(from: Int32, to: Int32)
-    /// Its machine is taken away.
+    /// A removed node's machine is shut down permanently.
     case goes(node: Int32)
-    /// Time to look how far the cluster has come.
+    /// The periodic check of the cluster's progress.
     case look
 }
 
-/// What is due, earliest first; what is due at the same moment comes in the order in which it was put in.
+/// A priority queue of events, ordered by time. Events with the same time are in insertion order.
 struct EventQueue<Due> {
     private struct Entry {
         var time: Int64
@@ -91,7 +91,7 @@ struct EventQueue<Due> {
         }
     }
 
-    /// A heap whose nodes have four children.
+    /// A 4-ary heap.
     private var heap: [Entry] = []
     private var lastOrder: UInt64 = 0
 

@@ -1,24 +1,24 @@
 public import Primitives
 
-/// Looks for the smallest part of a plan that still fails in the same way: greedily, and with a bounded
-/// number of tries.
+/// Shrinks a failing plan to a smaller one that violates the same invariant. The search is greedy and has a
+/// bounded number of attempts.
 public struct Minimizer {
     /// The smallest reduction found.
     public private(set) var best: Reduction
-    /// How many runs were tried.
+    /// The number of runs tried.
     public private(set) var tries = 0
 
     private let plan: Plan
     private let limit: Int
     private let invariant: String
-    /// Runs a reduced plan; answers what was violated and when, or nil.
+    /// Runs a reduced plan. Returns the violated invariant and the time, or nil.
     private let attempt: (Reduction) -> (invariant: String, at: Instant)?
 
-    /// Makes ready to reduce a plan that violates `invariant` at `failed`.
+    /// Creates a minimizer for a plan that violates `invariant`.
     ///
     /// - Parameters:
-    ///   - limit: how many runs may be tried.
-    ///   - attempt: runs the plan with a reduction; answers what was violated and when, or nil.
+    ///   - limit: the maximum number of runs.
+    ///   - attempt: runs the plan with a reduction; returns the violated invariant and the time, or nil.
     public init(
         plan: Plan, invariant: String, limit: Int,
         attempt: @escaping (Reduction) -> (invariant: String, at: Instant)?
@@ -30,7 +30,7 @@ public struct Minimizer {
         best = plan.reduction
     }
 
-    /// Reduces for as long as it helps.
+    /// Reduces the plan until no reduction helps or the limit is reached.
     public mutating func run(failedAt: Instant) {
         shorten(to: failedAt)
         var before: Reduction?
@@ -42,7 +42,8 @@ public struct Minimizer {
         }
     }
 
-    /// Whether the plan still fails in the same way with this reduction, which is the best then.
+    /// Returns whether the plan still violates the same invariant with this reduction, and if so keeps it as
+    /// the best.
     private mutating func helps(_ reduction: Reduction) -> Bool {
         guard reduction != best, tries < limit else { return false }
         tries += 1
@@ -51,16 +52,16 @@ public struct Minimizer {
         return true
     }
 
-    /// What comes after the failure is of no use, if the failure comes before the faults end.
+    /// Drops the time after the failure, if the failure occurs before the faults end.
     private mutating func shorten(to failedAt: Instant) {
         guard failedAt.nanoseconds < plan.safety.nanoseconds else { return }
         var reduction = best
-        // The run goes on to the same moment, with some room.
+        // Run until just after the time of the failure.
         reduction.safety = .milliseconds(Int(failedAt.nanoseconds / 1_000_000) + 1)
         _ = helps(reduction)
     }
 
-    /// Leaves out faults: halves first, then smaller groups, then single ones.
+    /// Removes faults: large groups first, then smaller ones, then single faults.
     private mutating func removeFaults() {
         var left = plan.faults.map(\.number).filter { !best.faults.contains($0) }
         var size = max(1, left.count)

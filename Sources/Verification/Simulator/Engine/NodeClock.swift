@@ -1,13 +1,13 @@
 import Primitives
 
-/// The clocks of one machine: the monotonic one has an origin and a rate of its own, the wall clock can be
-/// set.
+/// The clocks of one machine. The monotonic clock has its own origin and rate, and the wall clock can be
+/// stepped.
 struct NodeClock: Sendable {
-    /// True time and the clock's own at the moment since when the rate holds.
+    /// The true time and the local time when the current rate took effect.
     private var base: (true: Int64, own: Int64)
-    /// How much it runs fast.
+    /// How fast the clock runs, in parts per million.
     private(set) var millionths: Int
-    /// Milliseconds by which the wall clock is ahead of the monotonic one (and 1970 before it).
+    /// The wall-clock time since 1970 minus the monotonic time, in milliseconds.
     private(set) var wallOffset: Int64
 
     /// 2026-11-01T00:00:00Z.
@@ -31,12 +31,12 @@ struct NodeClock: Sendable {
         WallTime(milliseconds: max(0, own(time) / 1_000_000 + wallOffset))
     }
 
-    /// The first moment of true time at which the clock shows at least `instant`; nil if that never comes.
+    /// Returns the earliest true time at which the clock shows at least `instant`, or nil for `.never`.
     func time(of instant: Instant) -> Int64? {
         guard instant != .never else { return nil }
         let passed = instant.nanoseconds - base.own
         guard millionths != 0, passed > 0 else { return base.true + passed }
-        // Both divisions round, so begin a little before.
+        // Both divisions round, so start slightly earlier.
         let estimate = Int64(Int128(passed) * 1_000_000 / Int128(1_000_000 + millionths))
         var time = base.true + max(0, estimate - 2)
         while own(time) < instant.nanoseconds { time += 1 }

@@ -1,30 +1,30 @@
-/// Looks at a run after each step, and may end it. Its memory is its own: it may know more than any node
-/// does.
+/// Inspects a run after each step, and can end it with a violation. An observer keeps its own state, so it
+/// can know more than any node.
 public protocol Observer: AnyObject {
-    /// A step was taken; nothing else happens until this returns.
+    /// Called after each step. The simulation does not advance until this returns.
     func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation)
-    /// The run has ended, and nobody has found a violation.
+    /// Called when the run has ended without a violation.
     func end(_ simulation: Simulation) throws(Violation)
 }
 
 extension Observer {
-    /// Nothing to say in the end.
+    /// Does nothing by default.
     public func end(_ simulation: Simulation) throws(Violation) {}
 }
 
-/// Something that must never be, and was.
+/// A violation of an invariant.
 public struct Violation: Error, Sendable, Equatable, CustomStringConvertible {
-    /// What was violated; short, and the same whenever it is the same thing.
+    /// A short, stable identifier of the invariant.
     public let invariant: String
-    /// What exactly, and where.
+    /// What went wrong, and where.
     public let details: String
 
-    /// Makes a violation.
+    /// Creates a violation.
     public init(invariant: String, details: String) {
         self.invariant = invariant
         self.details = details
     }
 
-    /// One line.
+    /// The invariant and the details on one line.
     public var description: String { "\(invariant): \(details)" }
 }

@@ -7,132 +7,136 @@ import WAL
 
 /// A machine of a simulated cluster and the process on it.
 public final class SimulatedNode {
-    /// What becomes of the process.
+    /// The state of the process.
     public enum State: Sendable, Equatable {
-        /// There is none.
+        /// No process exists.
         case down
-        /// It reads its disk.
+        /// The process is recovering its state from disk.
         case starting
-        /// It runs.
+        /// The process is running.
         case running
-        /// It stands still.
+        /// The process is paused.
         case paused
-        /// It can't start from what its disk holds.
+        /// The process failed to start from the contents of its disk.
         case refused(String)
     }
 
-    /// Its place among the nodes, from 0.
+    /// The node's index, from 0.
     public let index: Int
-    /// Its number, from 1.
+    /// The node's id, from 1.
     public let id: NodeID
-    /// Its disk.
+    /// The node's disk.
     public let disk: SimulatedDisk
-    /// What a disk holds that was never used.
+    /// An image of the disk before its first use.
     let newDisk: DiskImage
-    /// How the process reads its disk.
+    /// The settings with which the process recovers its state.
     public internal(set) var settings: RestoreSettings
-    /// What becomes of the process.
+    /// The state of the process.
     public internal(set) var state = State.down
-    /// Counts the starts, from 1.
+    /// The number of times that the process has started.
     public internal(set) var life = 0
-    /// The node itself; of a dead process as it was when it died, nil before the first start.
+    /// The production node. After a crash it is the last state of the process; before the first start it is
+    /// nil.
     public internal(set) var core: Node?
-    /// Handed to the disk thread and not carried out yet, oldest first.
+    /// The commands queued for the log thread and not yet executed, oldest first.
     public var pendingLog: [LogCommand] { (log?.taken ?? []) + (log?.inbox ?? []) }
-    /// When the node loop must run at the latest, by the node's own clock; kept, since asking costs.
+    /// The event loop's next deadline by the node's own clock. Cached, because computing it is expensive.
     var deadline = Instant.never
 
-    /// How many things wait for the node loop.
+    /// The number of items queued for the event loop.
     public var inboxCount: Int { inbox.count }
-    /// Whether there is a process with its memory.
+    /// Whether the process is running or paused.
     public var isAlive: Bool { state == .running || state == .paused }
 
     let machine: MachinePlan
     var clock: NodeClock
-    /// Draws of this machine: starts, what a crash leaves, how its disk thread is interrupted.
+    /// This machine's random stream, for start times, crash effects and interruptions of its log thread.
     var random: SeededGenerator
-    /// The last commit and the like that were acknowledged as durable, to know if the disk has lost something
-    /// that nobody can know of.
+    /// The term, vote and log position last acknowledged as durable. Used to detect silent data loss.
     var acknowledged = Acknowledged()
-    /// Whether the disk has done something that nobody was told.
+    /// Whether the disk was damaged without reporting an error.
     var isInjured = false
-    /// Whether its state was made to diverge.
+    /// Whether a divergence was injected into the node's state.
     var hasDiverged = false
-    /// Whether that may be what a node that starts can't find by itself.
+    /// Whether the disk damage may be of a kind that a starting node cannot detect by itself.
     var isSilentlyInjured = false
-    /// An older copy of the disk that is about to be put back.
+    /// An older image of the disk that will be restored.
     var copy: DiskImage?
     /// Whether the disk was replaced by an empty one since the last start.
     var isEmptied = false
-    /// Whether it joins the cluster while that runs.
+    /// Whether the node joins the cluster while it is running.
     let isNewcomer: Bool
-    /// What it fetches before its first start, and has fetched.
+    /// The backup download before the node's first start. `backup` holds its result.
     var fetching: Fetching?
     var backup: FetchedBackup?
-    /// Its peers, as of so many changes of them, and those that were ones and have not been told.
+    /// The node's peers as of `followedChanges` membership changes. `departed` holds the former peers that
+    /// have not been notified yet.
     var peers: [NodeID] = []
     var followedChanges: UInt64 = 0
     var departed: [NodeID] = []
-    /// Whether it has started once, so that its folder is not new.
+    /// Whether the node has started before, so that its data directory is not new.
     var hasBegun = false
-    /// Whether its disk ever held less than before.
+    /// Whether the disk has ever lost data.
     var hasLost = false
-    /// What its present process found on the disk.
+    /// The state that the current process recovered from disk.
     var found = Acknowledged()
-    /// What had been acknowledged and was not found; nil if nothing, or since the node has everything again.
+    /// The acknowledged state that was not recovered; nil if nothing was lost or the node has caught up
+    /// again.
     var forgotten: Acknowledged?
-    /// Whether it found out by itself that something is missing.
+    /// Whether the node detected the data loss by itself.
     var knowsLoss = false
-    /// Who told it that it has forgotten something.
+    /// The peer whose reply showed the node that it has lost data.
     var informant: NodeID?
-    /// Whether it may be without a vote for longer than a moment.
+    /// Whether the node may be unable to vote for an extended time.
     var lacksVote = false
-    /// Whether the process died because the power failed, so that the machine does not answer either.
+    /// Whether the process ended in a power failure, so that the machine does not respond either.
     var isDark = false
-    /// How large a state there is memory for; nil: any.
+    /// The largest state that fits in memory, in bytes; nil for no limit.
     var memory: Int?
-    /// When the node is told next what room it has.
+    /// The time at which the node is next informed of its free memory.
     var looksAtMemoryAt = Int64.max
 
     // MARK: The process
 
-    /// What it does to have its vote.
+    /// The check that decides whether the node may vote.
     var entitlement: Entitlement?
-    /// Whether there is something left of that.
+    /// Whether that check is still in progress.
     var isAsking = false
     var log: LogThread?
     var checkpoints: CheckpointThread?
     var folder: FolderHolder?
     var inbox: [Mail] = []
-    /// Until when the node loop works.
+    /// The time until which the event loop is busy.
     var busyUntil: Int64 = 0
-    /// When a wake-up is due; none if in the far future.
+    /// The time of the next scheduled wake-up; `Int64.max` if there is none.
     var wakeAt = Int64.max
-    /// Until when the node loop stands still.
+    /// The time until which the event loop is stalled.
     var loopStallsUntil: Int64 = 0
     var diskStallsUntil: Int64 = 0
-    /// What came due while the process stood still.
+    /// The events that came due while the process was paused.
     var deferred: [Due] = []
-    /// Operations that clients wait for.
+    /// The operations that clients are waiting for.
     var open: [Int32] = []
-    /// Counts what clients asked of this life.
+    /// Counts client requests, to generate request ids.
     var requestCounter: UInt64 = 0
-    /// Requests that wait in the replicated state, with the operations whose clients wait for their end.
+    /// The requests that are waiting in the replicated state, each with the client operations that wait for
+    /// its outcome.
     var parked: [RequestID: [UInt64]] = [:]
-    /// How slow planned faults make the disk.
+    /// The slowdown factors of the active slow-disk faults.
     var slownesses: [Int] = []
-    /// Turns in a row for which nothing had come.
+    /// The number of consecutive turns with an empty inbox.
     var idleTurns = 0
-    /// Starts in a row that failed.
+    /// The number of consecutive failed starts.
     var startFailures = 0
-    /// Whether nobody tries to start it any more.
+    /// Whether the node is permanently down.
     var isLost = false
-    /// Whether it takes no part in the end of the run.
+    /// Whether the node is excluded from the liveness phase.
     var isRetired = false
-    /// How the process ends when the disk says so, and after how long it starts again.
+    /// How the process ends if it crashes during a disk operation. `restartAfterDiskCrash` is the delay
+    /// before its restart.
     var deathAtDisk = Death.killed
     var restartAfterDiskDeath: Instant.Span?
-    /// Until when connecting to it as a client is impossible, counted by cuts.
+    /// The number of active faults that cut clients off from this node.
     var clientCuts = 0
 
     init(index: Int, disk: SimulatedDisk, settings: RestoreSettings, machine: MachinePlan, seed: UInt64) {
@@ -151,52 +155,52 @@ public final class SimulatedNode {
     }
 }
 
-/// Something that waits for a node loop.
+/// An item queued for a node's event loop.
 enum Mail {
-    /// An event of the node.
+    /// An event for the node.
     case event(NodeEvent)
     /// A client's request.
     case call(operation: Int32)
-    /// A peer asks for a part of a snapshot.
+    /// A peer's request for a snapshot chunk.
     case serve(PeerRequestID, LogPosition, offset: UInt64, count: UInt64)
-    /// A client that waited is gone.
+    /// A waiting client has disconnected.
     case gone(operation: Int32)
-    /// What a peer says to a node that has just started; nil if there is no answer.
+    /// A peer's reply to the state request of a node that has just started; nil if the request failed.
     case testimony(Testimony?, question: UInt64, from: NodeID)
-    /// Somebody who joins wants everything that the node holds.
+    /// A joining node requests a backup.
     case backup
-    /// A peer says that the node belongs to the cluster no more.
+    /// A peer reports that this node was removed from the cluster.
     case removed(by: NodeID)
-    /// The disk has failed for good.
+    /// The disk has failed permanently.
     case fatal(String)
 }
 
-/// A disk thread.
+/// The simulated thread that writes the log.
 final class LogThread {
     enum State { case idle, taken, done }
 
     var keeper: LogKeeper<SimulatedDisk>
     var state = State.idle
     var inbox: [LogCommand] = []
-    /// What it carries out.
+    /// The commands being executed.
     var taken: [LogCommand] = []
-    /// What it will report.
+    /// The reports not yet delivered.
     var reports: [LogReport] = []
-    /// Whether the writes of the group are done, and what comes after them too.
+    /// Whether the batch's writes are done and its follow-up work has run too.
     var isFinishing = false
-    /// When the group was taken, if it was not carried out at once.
+    /// The time at which the batch was dequeued.
     var began: Int64 = 0
-    /// Persists that wait for room.
+    /// The persists that are waiting for disk space.
     var unacknowledged: [Persist] = []
-    /// Why the thread has ended.
+    /// The error that ended the thread.
     var failure: String?
-    /// When it looks by itself; in the far future if not.
+    /// The time of the next background wake-up; `Int64.max` if there is none.
     var wakeAt = Int64.max
 
     init(_ log: consuming WriteAheadLog<SimulatedDisk>) { keeper = LogKeeper(log: log) }
 }
 
-/// A checkpoint thread.
+/// The simulated thread that writes checkpoints.
 final class CheckpointThread {
     enum State { case idle, taken, done }
 
@@ -210,32 +214,32 @@ final class CheckpointThread {
     init(_ keeper: consuming CheckpointKeeper<SimulatedDisk>) { self.keeper = keeper }
 }
 
-/// Keeps a folder locked.
+/// Keeps a data directory locked.
 final class FolderHolder {
     let folder: DataFolder<SimulatedDisk>
     init(_ folder: consuming DataFolder<SimulatedDisk>) { self.folder = folder }
 }
 
-/// What a node has been told to be durable.
+/// The Raft state that was reported to a node as durable.
 struct Acknowledged: Sendable {
     var term = Term.zero
     var vote: NodeID?
     var last = LogPosition.origin
 
-    /// Takes in what became durable.
+    /// Records a persist that became durable.
     mutating func add(_ persist: Persist) {
         if let state = persist.hardState { (term, vote) = (state.term, state.vote) }
         if let position = persist.resetTo { last = position }
         if let entry = persist.entries.last { last = LogPosition(index: entry.index, term: entry.term) }
     }
 
-    /// Whether a node that starts with this has forgotten something.
+    /// Returns whether a node that recovered this state has lost something that was acknowledged.
     func isForgotten(by found: Acknowledged) -> Bool {
         if found.term < term || (found.term == term && vote != nil && found.vote != vote) { return true }
         return !found.reaches(last)
     }
 
-    /// Whether the log ends at this position or after it.
+    /// Returns whether the log ends at or after this position.
     func reaches(_ position: LogPosition) -> Bool {
         last.term != position.term ? last.term > position.term : last.index >= position.index
     }

@@ -1,10 +1,11 @@
-// The checkpoint thread, as the disk thread: in small pieces, at once or at the end of the time they take.
+// The checkpoint thread. Like the log thread, it works in small batches, each executed at the start or the
+// end of its simulated duration.
 
 import NodeCore
 import Primitives
 
 extension Simulation {
-    /// Lets the checkpoint thread begin, if it has something to do.
+    /// Starts the checkpoint thread's next batch, if it has work.
     func wakeCheckpoint(_ node: SimulatedNode) {
         guard let thread = node.checkpoints, thread.state == .idle, node.state == .running else { return }
         if time >= thread.wakeAt { thread.wakeAt = .max }
@@ -67,7 +68,7 @@ extension Simulation {
         wakeCheckpoint(node)
     }
 
-    /// The process dies: what the checkpoint thread was about to do is done in part.
+    /// Partially executes the checkpoint thread's pending batch when the process crashes.
     func interruptCheckpoint(_ node: SimulatedNode) {
         guard let thread = node.checkpoints, thread.state == .taken, !node.disk.isDead else { return }
         node.disk.die(after: node.random.magnitude(1...16) - 1)

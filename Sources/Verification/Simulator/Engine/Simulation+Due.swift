@@ -1,7 +1,7 @@
 import Primitives
 
 extension Simulation {
-    /// Does what is due.
+    /// Dispatches a scheduled event.
     func handle(_ due: Due) {
         switch due {
         case .wake(let node, let life): wake(nodes[Int(node)], life)
@@ -81,8 +81,8 @@ extension Simulation {
         }
     }
 
-    /// Whether the process that something is due in is still there and goes on; if it stands still, it is put
-    /// off until it goes on.
+    /// Returns whether the event's process still exists and is running. If it is paused, the event is
+    /// deferred until it resumes.
     private func isRunning(_ index: Int32, _ life: Int32, _ due: Due, orStarting: Bool = false) -> Bool {
         let node = nodes[Int(index)]
         guard node.life == Int(life) else { return false }

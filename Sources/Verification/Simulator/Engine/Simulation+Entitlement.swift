@@ -1,4 +1,4 @@
-// Nodes whose disk was lost, or was put back from an older copy, come back under the rules of production.
+// Nodes whose disk was lost or restored from an older copy rejoin under the same rules as in production.
 
 import Consensus
 import NodeCore
@@ -7,7 +7,7 @@ import Replication
 import WAL
 
 extension Simulation {
-    /// What a node does for its vote in a turn. False if the process is gone by the end of it.
+    /// Advances a node's vote eligibility check by one turn. Returns false if the process ended during it.
     func progressEntitlement(of node: SimulatedNode, _ own: Instant, _ wall: WallTime) -> Bool {
         guard node.isAsking, node.core != nil else { return true }
         for (peer, number) in node.entitlement?.questions(at: own) ?? [] { ask(peer, number, from: node) }
@@ -28,41 +28,42 @@ extension Simulation {
         statistics.rejoined += 1
         let raft = node.core!.replica.raft
         if !raft.holds(forgotten) {
-            fail("I59", "\(raft) has its vote back and does not hold \(forgotten) again")
+            fail("I59", "\(raft) regained its vote without recovering \(forgotten)")
         }
         return true
     }
 
-    /// A node that has forgotten something is about to take part. That is wrong if it knew. If nobody who
-    /// remembers was reached in time, its operator, who does, replaces the disk.
+    /// Handles a node that is about to vote although it has lost data. That is a violation if the node knew
+    /// of the loss. If it could not reach a peer that knew in time, the operator replaces the disk. Returns
+    /// false if the process ended.
     private func isExcused(_ node: SimulatedNode, _ forgotten: Acknowledged) -> Bool {
         if node.knowsLoss || node.informant != nil {
-            let source = node.informant.map { "was told so by n\($0)" } ?? "knows that"
-            fail("I59", "n\(node.index + 1) has forgotten \(forgotten), \(source), and has its vote")
+            let source = node.informant.map { "learned that from n\($0)" } ?? "detected that"
+            fail("I59", "n\(node.index + 1) has lost \(forgotten), \(source), and can still vote")
             return true
         }
-        // This turn is over: others may take one below.
+        // End this turn here, because the calls below may run the turns of other nodes.
         events.removeAll()
         statistics.silentLosses += 1
-        emit(.refusedToStart(node: node.index, reason: "its disk has lost what was durable, silently"))
+        emit(.refusedToStart(node: node.index, reason: "its disk has silently lost durable data"))
         node.forgotten = forgotten
         loseDisk(node)
         planStart(node, after: .milliseconds(100))
         return false
     }
 
-    /// The disk is replaced by an empty one.
+    /// Replaces the node's disk with an empty one.
     func loseDisk(_ node: SimulatedNode) {
         die(node, .power)
         node.disk.restore(node.newDisk)
         node.disk.cancelInjections()
         node.isEmptied = true
         noteLoss(of: node)
-        // Who joined had its number from the cluster, which gives it to nobody again.
+        // A node that joined got its id from the cluster, which never reuses an id.
         if node.isNewcomer { replace(node) }
     }
 
-    /// The disk holds less than it did.
+    /// Records that the node's disk has lost data.
     func noteLoss(of node: SimulatedNode) {
         node.isInjured = true
         node.isSilentlyInjured = true
@@ -71,13 +72,14 @@ extension Simulation {
         if phase != .safety { strengthenCore() }
     }
 
-    /// Takes note of an answer; whoever gives it, the engine judges it by itself.
+    /// Handles a peer state reply. The simulator also evaluates the reply independently, to check the node's
+    /// decision.
     func hear(
         _ testimony: Testimony?, question: UInt64, from peer: NodeID, _ node: SimulatedNode, _ own: Instant,
         _ wall: WallTime
     ) {
         guard node.core != nil else { return }
-        // What was said in a term that the node has left since tells nothing for certain.
+        // A reply about an earlier term than the node's current one is inconclusive.
         let (term, last) = (node.core!.replica.raft.term, node.core!.replica.raft.lastIndex)
         if node.forgotten != nil, let known = testimony?.recollection,
             known.term > term || (known.term == term && known.held > last)
@@ -88,18 +90,19 @@ extension Simulation {
             testimony, to: question, from: peer, &node.core!, at: own, wall: wall)
         if news == .rejoins(isOldCopy: true), !node.hasLost, !node.isInjured {
             fail(
-                "I59", "n\(node.index + 1) has lost nothing, and believes n\(peer) that it has"
+                "I59",
+                "n\(node.index + 1) has lost no data, but concluded from the reply of n\(peer) that it has"
             )
         }
     }
 }
 
 extension Raft {
-    /// Whether what was acknowledged once is on disk again, or was given up by all since.
+    /// Returns whether the acknowledged state is durable again, or has since been superseded on all nodes.
     fileprivate func holds(_ acknowledged: Acknowledged) -> Bool {
         var durable = Acknowledged(of: self)
         durable.last = LogPosition(index: durableIndex, term: self.term(at: durableIndex) ?? .zero)
-        // Its vote for itself died with the process that asked for others'.
+        // A vote for itself does not matter, because the candidacy ended with the process.
         let isTermKept = term >= acknowledged.term || acknowledged.vote == id
         return isTermKept && durable.reaches(acknowledged.last)
     }

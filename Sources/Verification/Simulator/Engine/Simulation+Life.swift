@@ -1,4 +1,4 @@
-// How a process comes into being and ends.
+// Starting, ending, pausing and resuming processes.
 
 import Consensus
 import NodeCore
@@ -16,7 +16,7 @@ extension Simulation {
         queue.add(.started(node: Int32(node.index), life: Int32(node.life)), at: time + span.nanoseconds)
     }
 
-    /// Starts a process that is not there, after a while.
+    /// Schedules the start of a process that is down.
     func planStart(_ node: SimulatedNode, after span: Instant.Span) {
         queue.add(
             .start(node: Int32(node.index), life: Int32(node.life)), at: time + max(0, span.nanoseconds))
@@ -26,7 +26,8 @@ extension Simulation {
         let own = node.clock.now(time)
         do throws(RestoreError) {
             guard try hasState(node) else { return }
-            // That the cluster is new is known; later on a node asks the others.
+            // At the first start the cluster is known to be new. At later starts the node checks with its
+            // peers.
             if node.hasBegun, nodes.count > 1 { node.settings.newDisk = node.random.next() }
             let restored = try restore(node.settings, disk: node.disk, seed: node.random.next(), now: own)
             node.hasBegun = true
@@ -38,9 +39,9 @@ extension Simulation {
             if node.forgotten != nil, !knowsLoss, !node.isSilentlyInjured {
                 fail(
                     "I44",
-                    "n\(node.index + 1) starts with a log up to \(replica.raft.lastPosition) in term "
-                        + "\(replica.raft.term), has acknowledged \(node.acknowledged), and takes no "
-                        + "notice of a damage that can be found")
+                    "n\(node.index + 1) started with a log up to \(replica.raft.lastPosition) in term "
+                        + "\(replica.raft.term) although it had acknowledged \(node.acknowledged), and "
+                        + "missed detectable disk damage")
                 return
             }
             node.entitlement = Entitlement(
@@ -73,18 +74,19 @@ extension Simulation {
         if node.isAlive { wakeLog(node) }
     }
 
-    /// The other members: those of the state once it knows them. Nil if the process can't start without.
+    /// Returns the other members, from the replicated state if it lists them. Returns nil, and fails the
+    /// start, if the node has no way to know them.
     private func peers(of node: SimulatedNode, _ replica: borrowing Replica) -> [NodeID]? {
         if replica.keyspace.memberList.version > 0 {
             return replica.members.map(\.id).filter { $0 != node.id }
         }
         guard node.isNewcomer else { return node.settings.voters.filter { $0 != node.id } }
         node.disk.crash(using: &node.random, power: false)
-        refuse(node, "its folder is of another cluster than the one of which it alone is", forGood: false)
+        refuse(node, "it joined the cluster, but its data directory has no member list", forGood: false)
         return nil
     }
 
-    /// A process can't start. Whoever watches over it tries again a few times: the reason may pass.
+    /// Records a failed start. The supervisor retries a few times, because the cause may be transient.
     private func refuse(_ node: SimulatedNode, _ reason: String, forGood: Bool) {
         node.state = .refused(reason)
         node.startFailures += 1
@@ -95,12 +97,12 @@ extension Simulation {
         }
         node.isLost = true
         if !node.isInjured {
-            return fail("V6", "n\(node.index + 1) can't start although its disk is sound: \(reason)")
+            return fail("V6", "n\(node.index + 1) can't start although its disk is intact: \(reason)")
         }
         if phase != .safety { leaveCore(node) }
     }
 
-    /// The process ends.
+    /// Ends the process.
     func die(_ node: SimulatedNode, _ death: Death) {
         guard node.isAlive || node.state == .starting else { return }
         interruptLog(node)
@@ -121,13 +123,13 @@ extension Simulation {
         emit(.died(node: node.index, death))
         closeCalls(of: node)
         if !wasStarting { closeConnections(of: node) }
-        // What takes itself down is started again by whoever watches over it.
+        // The supervisor restarts a process that exits on an error.
         if case .failed = death { planStart(node, after: .milliseconds(200 + node.random.below(2000))) }
         if let wait = node.restartAfterDiskDeath {
             node.restartAfterDiskDeath = nil
             planStart(node, after: wait)
         }
-        // Nothing may be left of a process that dies after the faults are over.
+        // After the faults have ended, a node of the healthy set must not stay down.
         if phase != .safety, core.contains(node.index) { planStart(node, after: .milliseconds(100)) }
     }
 
@@ -156,17 +158,17 @@ extension Simulation {
 }
 
 extension Acknowledged {
-    /// What a node that has just started knows to be on disk.
+    /// Creates the state that a node has just recovered from disk.
     init(of raft: Raft) { (term, vote, last) = (raft.term, raft.vote, raft.lastPosition) }
 }
 
 extension SimulatedNode {
-    /// Compares what was found on the disk with what had been there.
+    /// Compares the state recovered from disk with the acknowledged state.
     fileprivate func note(_ found: Acknowledged, knowsLoss: Bool) {
         self.found = found
         self.knowsLoss = knowsLoss
         informant = nil
-        // What it forgot earlier, and has not made up for, counts too.
+        // An earlier loss still counts unless the node has recovered from it.
         if let forgotten, !forgotten.isForgotten(by: found) { self.forgotten = nil }
         if isInjured, acknowledged.isForgotten(by: found) { forgotten = forgotten ?? acknowledged }
         lacksVote = forgotten != nil || knowsLoss

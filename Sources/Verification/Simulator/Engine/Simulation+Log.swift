@@ -1,7 +1,8 @@
-// The disk thread: it takes all commands that have come, and reports when the disk has done them.
+// The log thread dequeues all pending commands as a batch, and reports when the disk has completed them.
 //
-// A group is carried out as a whole, but when: at once, so that it is on disk long before the reports arrive,
-// or at the end of the time that it takes. If the process dies in between, some of it is carried out first.
+// A batch is executed as a whole, either immediately, so that it is on disk long before the reports arrive,
+// or at the end of its simulated duration. If the process crashes in between, the batch is partially executed
+// first.
 
 import Consensus
 import NodeCore
@@ -9,7 +10,7 @@ import Primitives
 import WAL
 
 extension Simulation {
-    /// Lets the disk thread begin, if it has something to do.
+    /// Starts the log thread's next batch, if it has work.
     func wakeLog(_ node: SimulatedNode) {
         guard let log = node.log, log.state == .idle, node.state == .running else { return }
         if time >= log.wakeAt { log.wakeAt = .max }
@@ -55,7 +56,7 @@ extension Simulation {
         }
     }
 
-    /// The keeper has returned: its reports are due when the disk has taken its time.
+    /// Schedules the log manager's reports for when the disk latency has elapsed.
     private func done(_ node: SimulatedNode, _ log: LogThread, waited: Int64) {
         if node.disk.isDead { return die(node, node.deathAtDisk) }
         let span = node.disk.takeConsumed().nanoseconds
@@ -73,7 +74,7 @@ extension Simulation {
             .logDone(node: Int32(node.index), life: Int32(node.life)), at: time + max(0, span - waited))
     }
 
-    /// Remembers what the process is told to be on disk.
+    /// Records the state that is reported to the process as durable.
     private func noteDurable(_ node: SimulatedNode, _ log: LogThread) {
         for report in log.reports {
             guard case .persisted(let sequence, _) = report else { continue }
@@ -86,7 +87,7 @@ extension Simulation {
             log.unacknowledged.removeAll()
             return
         }
-        // A full disk: what was taken is written later.
+        // The disk is full, so these persists are written later.
         for case .persist(let persist) in log.taken { log.unacknowledged.append(persist) }
     }
 
@@ -97,7 +98,7 @@ extension Simulation {
                 .logDone(node: Int32(node.index), life: Int32(node.life)), at: node.diskStallsUntil)
         }
         if let failure = log.failure {
-            // The thread has ended; the node loop hears of it.
+            // The thread has ended; notify the event loop.
             return deliver(.fatal(failure), to: node)
         }
         for report in log.reports { node.inbox.append(.event(.log(report))) }
@@ -114,7 +115,7 @@ extension Simulation {
         if log.state == .idle { wakeLog(node) }
     }
 
-    /// What comes after the writes of a group.
+    /// Runs the follow-up work after a batch's writes.
     private func finish(_ node: SimulatedNode, _ log: LogThread) {
         do throws(WALError) {
             _ = try log.keeper.finish(at: node.clock.now(time), into: &log.reports)
@@ -134,7 +135,7 @@ extension Simulation {
         queue.add(.logDone(node: Int32(node.index), life: Int32(node.life)), at: time + span)
     }
 
-    /// The process dies: what the disk thread was about to do is done in part.
+    /// Partially executes the log thread's pending batch when the process crashes.
     func interruptLog(_ node: SimulatedNode) {
         guard let log = node.log, log.state == .taken, !node.disk.isDead, log.failure == nil else { return }
         node.disk.die(after: node.random.magnitude(1...16) - 1)

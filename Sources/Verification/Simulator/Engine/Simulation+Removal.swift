@@ -1,4 +1,4 @@
-// Nodes that belong to the cluster no more are told so, as the node loop of production does it.
+// Notifies removed nodes of their removal, as the production event loop does.
 
 import Consensus
 import NodeCore
@@ -7,7 +7,7 @@ import Replication
 import Wire
 
 extension Simulation {
-    /// Whether a node loop refuses a peer's request, since its sender is no member any more.
+    /// Rejects a peer request whose sender is no longer a member. Returns whether it did.
     func refuses(_ event: NodeEvent, _ node: SimulatedNode) -> Bool {
         guard changesMembers, case .peerRequest(let request, let envelope, _) = event,
             node.look({ $0.linkPlace(envelope.from) != nil || $0.meet(envelope.from) }) == false
@@ -16,7 +16,7 @@ extension Simulation {
         return true
     }
 
-    /// Tells those who have gone, once all agree on that.
+    /// Notifies former peers once their removal is committed.
     func sayGoodbye(from node: SimulatedNode) {
         guard changesMembers else { return }
         _ = node.look { core in
@@ -44,18 +44,18 @@ extension Simulation {
         deliver(.removed(by: peer), to: node)
     }
 
-    /// Another member says that this node was removed.
+    /// Handles a peer's notice that this node was removed.
     func noteRemoval(of node: SimulatedNode, by peer: NodeID, _ own: Instant, _ wall: WallTime) {
         guard !node.isRemoved else { return }
         node.core?.leave(as: peer, at: own, wall: wall)
         emit(.removed(node: node.index, by: Int(peer.rawValue) - 1))
-        // Sooner or later somebody takes the machine away.
+        // In half of the cases the operator shuts the machine down later.
         guard node.random.coin() else { return }
         let span = node.random.span(.zero, .seconds(20))
         queue.add(.goes(node: Int32(node.index)), at: time + span.nanoseconds)
     }
 
-    /// A machine is taken away.
+    /// Permanently shuts down the machine of a removed node.
     func takeAway(_ node: SimulatedNode) {
         guard phase == .safety, !isMember(node) else { return }
         die(node, .power)

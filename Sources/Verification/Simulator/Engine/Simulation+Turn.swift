@@ -1,4 +1,5 @@
-// The node loop: a turn takes all that has come, steps it, and carries out what the node asks for.
+// A node's event loop. Each turn feeds all queued items to the node, and performs the effects that it
+// returns.
 
 import Consensus
 import NodeCore
@@ -7,7 +8,7 @@ import Replication
 import Store
 
 extension Simulation {
-    /// Puts something in line for a node loop, which takes it at once if it has nothing else to do.
+    /// Queues an item for a node's event loop, which handles it immediately if it is idle.
     func deliver(_ mail: Mail, to node: SimulatedNode) {
         node.inbox.append(mail)
         turn(node)
@@ -26,7 +27,7 @@ extension Simulation {
         queue.add(.wake(node: Int32(node.index), life: Int32(node.life)), at: moment)
     }
 
-    /// A turn of the node loop, if there is something to do and the loop is free.
+    /// Runs one turn of the event loop, if it has work and is not busy.
     func turn(_ node: SimulatedNode) {
         guard node.state == .running, violation == nil else { return }
         let free = max(node.busyUntil, node.loopStallsUntil)
@@ -72,7 +73,7 @@ extension Simulation {
         scheduleWake(node, at: max(moment, node.busyUntil))
     }
 
-    /// Steps what has come. Answers why the process must stop, if it must.
+    /// Feeds the queued items to the node. Returns the reason if the process must exit.
     private func takeMail(of node: SimulatedNode, _ own: Instant, _ wall: WallTime) -> String? {
         var failure: String?
         var mail: [Mail] = []
@@ -98,7 +99,7 @@ extension Simulation {
             case .fatal(let reason): failure = reason
             }
         }
-        // The storage serves the next turns, unless more has come meanwhile.
+        // Reuse the array's storage, unless more items have arrived meanwhile.
         mail.removeAll(keepingCapacity: true)
         if node.inbox.isEmpty { swap(&mail, &node.inbox) }
         return failure
@@ -122,7 +123,7 @@ extension Simulation {
         asked.removeAll(keepingCapacity: true)
         swap(&asked, &effects)
         wakeLog(node)
-        // The disk may have killed the process.
+        // The process may have crashed during a disk operation.
         if node.isAlive { wakeCheckpoint(node) }
     }
 
@@ -139,7 +140,7 @@ extension Simulation {
         case .transition(let transition):
             if transition.to == .leader { statistics.elections += 1 }
         case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded: break
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Done by the node.
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled by the node.
         }
     }
 
@@ -161,28 +162,34 @@ extension Simulation {
         }
     }
 
-    /// A node loop that takes turn after turn without anything having come never sleeps.
+    /// Fails the run if an event loop keeps running turns without any input.
     private func noteTurn(_ node: SimulatedNode) {
         node.idleTurns = node.inbox.isEmpty ? node.idleTurns + 1 : 0
         if node.idleTurns > 20_000 {
-            fail("V5", "n\(node.index + 1) never sleeps: \(node.core.map { "\($0.replica.raft)" } ?? "")")
+            fail(
+                "V5",
+                """
+                the event loop of n\(node.index + 1) is spinning: \
+                \(node.core.map { "\($0.replica.raft)" } ?? "")
+                """
+            )
         }
     }
 }
 
 extension SimulatedNode {
-    /// The node's deadline, without a copy of the node.
+    /// Returns the node's deadline without copying the node.
     func readDeadline() -> Instant {
         guard isAsking, let entitlement else { return look { $0.deadline } ?? .never }
         return look { min($0.deadline, entitlement.deadline(of: $0)) } ?? .never
     }
 
-    /// Looks at the node in its place: binding it to a name would copy all of it.
+    /// Accesses the node in place, because binding it to a variable would copy it.
     func look<Result>(_ body: (inout Node) -> Result) -> Result? { core?.lend(to: body) }
 }
 
 extension Node {
-    /// An optional is only unwrapped in its place for a method that may change it.
+    /// Mutating, because Swift unwraps an optional in place only for a mutating method.
     @inline(never) fileprivate mutating func lend<Result>(to body: (inout Node) -> Result) -> Result {
         body(&self)
     }

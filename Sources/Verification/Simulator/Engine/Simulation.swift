@@ -1,5 +1,5 @@
-// A whole cluster in one process and one thread: the product's own node, log and checkpoints, driven in
-// virtual time. Everything follows from the plan.
+// A whole cluster in one thread: the production node, log and checkpoint code, driven in virtual time. The
+// plan determines the entire run.
 
 import Consensus
 import NodeCore
@@ -10,21 +10,21 @@ import WAL
 
 /// A run of a simulated cluster.
 public final class Simulation {
-    /// What is to happen.
+    /// The plan of the run.
     public let plan: Plan
     /// True time since the run began.
     public var now: Instant { Instant(nanoseconds: time) }
-    /// What part of the run it is.
+    /// The current phase.
     public internal(set) var phase = Phase.safety
-    /// The nodes, in the order of their numbers.
+    /// The nodes, in order of their ids.
     public internal(set) var nodes: [SimulatedNode] = []
-    /// What clients have asked, in the order of asking.
+    /// The client operations, in order of invocation.
     public internal(set) var operations: [OperationRecord] = []
-    /// What has happened so far.
+    /// The statistics of the run so far.
     public internal(set) var statistics = Statistics()
-    /// A checksum of all that has happened so far.
+    /// A checksum of all events so far.
     public internal(set) var hash = TraceHash()
-    /// The nodes of which progress is demanded, once the faults are over.
+    /// The healthy set: the nodes that must make progress once the faults have ended.
     public internal(set) var core: [Int] = []
 
     var time: Int64 = 0
@@ -36,28 +36,28 @@ public final class Simulation {
     var isOver = false
     private var stepNumber: UInt64 = 0
 
-    // Of the turn that is taken.
+    // The events and effects of the current turn.
     var events: [NodeEvent] = []
     var effects: [NodeEffect] = []
 
-    /// Revisions that are no part of the history.
+    /// The revisions created by operations outside the recorded history.
     var otherRevisions = OtherRevisions()
 
-    /// The machines that wanted to join, in the order in which they came.
+    /// The machines that have tried to join, in order of arrival.
     var newcomers: [Newcomer] = []
 
-    // What the faults do.
+    // The state of active faults.
     var runningFaults: [RunningFault?]
     var rushes: [Rush] = []
 
-    // Of the end.
-    /// The nodes that were removed and are still there.
+    // The state of the liveness phase.
+    /// The nodes that were removed but are still running.
     var onlookers: [Int] = []
     var progress = Progress()
 
     /// Builds the cluster.
     ///
-    /// - Parameter observers: asked after each step, in this order.
+    /// - Parameter observers: called after each step, in this order.
     public init(plan: Plan, observers: [any Observer] = []) {
         self.plan = plan
         self.observers = observers
@@ -71,7 +71,7 @@ public final class Simulation {
             disk.latency = DiskLatency(sync: plan.machines[index].sync)
             var options = plan.knobs.raft
             options.id = NodeID(UInt64(index) + 1)
-            // The folder of one that comes later has to know who the members are.
+            // A node that joins later gets the member list from its data directory.
             let isNewcomer = index >= plan.nodeCount
             var settings = RestoreSettings(
                 dataDirectory: "/data/n", nodeName: "n\(index + 1)", cluster: Self.cluster,
@@ -97,7 +97,7 @@ public final class Simulation {
 
     static let cluster = ClusterID(0x5157_0000_0000_0001)
 
-    /// Runs to the end.
+    /// Runs the simulation to its end.
     public func run() -> RunOutcome {
         begin()
         while !isOver, violation == nil, let (at, due) = queue.take() {
@@ -153,7 +153,7 @@ public final class Simulation {
         note(Violation(invariant: invariant, details: details))
     }
 
-    /// Shows a step to the observers.
+    /// Passes a step to the observers.
     func emit(_ what: consuming Step.What) {
         guard violation == nil else { return }
         stepNumber += 1
@@ -168,20 +168,20 @@ public final class Simulation {
         }
     }
 
-    /// Whether steps that nobody needs but observers are worth making.
+    /// Whether there are observers. If not, steps that only they need can be skipped.
     var isObserved: Bool { !observers.isEmpty }
 }
 
-/// How a run ended.
+/// The result of a run.
 public struct RunOutcome: Sendable {
-    /// What was violated; nil if nothing was.
+    /// The violation, or nil if the run passed.
     public let violation: Violation?
-    /// The last step.
+    /// The number of the last step.
     public let step: UInt64
-    /// When that was.
+    /// The time of the last step.
     public let at: Instant
     /// The checksum of the run.
     public let hash: TraceHash
-    /// What has happened.
+    /// The statistics of the run.
     public let statistics: Statistics
 }

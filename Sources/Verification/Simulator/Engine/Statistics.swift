@@ -1,43 +1,43 @@
-/// What has happened in a run, or in many.
+/// Statistics of one or more runs.
 public struct Statistics: Sendable {
-    /// Runs.
+    /// The number of runs.
     public internal(set) var runs = 0
     /// Virtual time, in nanoseconds.
     public internal(set) var virtualTime: Int64 = 0
-    /// Entries of the event queue.
+    /// Events taken from the event queue.
     public internal(set) var events: UInt64 = 0
-    /// Steps that observers saw.
+    /// Steps emitted to observers.
     public internal(set) var steps: UInt64 = 0
-    /// Turns of node loops.
+    /// Event loop turns.
     public internal(set) var turns = 0
     /// Requests between nodes.
     public internal(set) var posts = 0
-    /// Bytes of requests and answers between nodes.
+    /// Bytes of requests and responses between nodes.
     public internal(set) var bytes = 0
-    /// Operations of clients.
+    /// Client operations.
     public internal(set) var operations = 0
-    /// Operations that the store has answered.
+    /// Operations that returned a result from the store.
     public internal(set) var answered = 0
-    /// Operations that were refused for certain.
+    /// Operations that were definitely rejected.
     public internal(set) var refused = 0
-    /// Operations whose outcome nobody knows.
+    /// Operations with an unknown outcome.
     public internal(set) var unknown = 0
-    /// Nodes that have become leader.
+    /// Elections won.
     public internal(set) var elections = 0
-    /// Checkpoints that were written.
+    /// Checkpoints written.
     public internal(set) var checkpoints = 0
-    /// Snapshots that followers have installed.
+    /// Snapshots installed by followers.
     public internal(set) var installs = 0
-    /// Nodes that could not start from what was left of their disk.
+    /// Starts that failed because of the contents of the disk.
     public internal(set) var refusals = 0
-    /// Disks that were replaced because they had lost something that nobody who was reached could know of.
+    /// Disks that were replaced because of a data loss that no reachable peer could detect.
     public internal(set) var silentLosses = 0
-    /// Nodes that had their vote back after they had lost something.
+    /// Nodes that regained their vote after losing data.
     public internal(set) var rejoined = 0
-    /// Faults that took place, by kind, in the order of their names.
+    /// The number of faults of each kind, sorted by name.
     public internal(set) var faults: [(kind: String, count: Int)] = []
 
-    /// Nothing has happened.
+    /// Creates empty statistics.
     public init() {}
 
     mutating func count(_ kind: String) {
@@ -49,7 +49,7 @@ public struct Statistics: Sendable {
         }
     }
 
-    /// All numbers but those of faults, in a fixed order.
+    /// The `Int` counters, in a fixed order.
     private static var fields: [WritableKeyPath<Statistics, Int>] {
         [
             \.runs, \.turns, \.posts, \.bytes, \.operations, \.answered, \.refused, \.unknown, \.elections,
@@ -58,7 +58,7 @@ public struct Statistics: Sendable {
         ]
     }
 
-    /// One line, for another process.
+    /// The statistics as one line, for passing between processes.
     public var text: String {
         var parts = ["\(virtualTime)", "\(events)", "\(steps)"]
         parts += Self.fields.map { "\(self[keyPath: $0])" }
@@ -66,7 +66,7 @@ public struct Statistics: Sendable {
             + faults.map { "\($0.kind):\($0.count)" }.joined(separator: ";")
     }
 
-    /// Reads what ``text`` gives; nil if it is something else.
+    /// Parses ``text``. Returns nil if the line is malformed.
     public init?(text: String) {
         let halves = text.split(separator: "|", omittingEmptySubsequences: false)
         guard halves.count == 2 else { return nil }
@@ -87,7 +87,7 @@ public struct Statistics: Sendable {
         }
     }
 
-    /// Adds what has happened in other runs.
+    /// Adds the statistics of other runs.
     public mutating func add(_ other: Statistics) {
         virtualTime += other.virtualTime
         events += other.events

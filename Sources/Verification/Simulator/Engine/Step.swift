@@ -3,122 +3,121 @@ public import Primitives
 
 /// One step of a run, as observers see it.
 public struct Step: ~Copyable {
-    /// Counts the steps from 1.
+    /// The step's number, from 1.
     public let number: UInt64
-    /// True time since the run began, which no node knows.
+    /// The true time since the run began, which nodes cannot see.
     public let time: Instant
     /// What happened.
     public let what: What
 
-    /// What can happen.
+    /// The kinds of steps, with their data.
     public enum What {
-        /// A process has read its disk and runs.
+        /// A process has recovered its state and is running.
         case started(node: Int)
-        /// A process could not start from what its disk holds.
+        /// A process failed to start from the contents of its disk.
         case refusedToStart(node: Int, reason: String)
-        /// A process is gone.
+        /// A process has ended.
         case died(node: Int, Death)
-        /// A process was told that it belongs to the cluster no more.
+        /// A process was notified that it was removed from the cluster.
         case removed(node: Int, by: Int)
-        /// A process stands still.
+        /// A process was paused.
         case paused(node: Int)
-        /// It goes on.
+        /// A process was resumed.
         case resumed(node: Int)
-        /// A turn of a node loop.
+        /// A turn of a node's event loop.
         case turn(Turn)
-        /// A disk thread has carried out commands: they are done, and the reports leave now or a little
-        /// later.
+        /// A log thread has executed commands. The reports are delivered now or slightly later.
         case logTurn(LogTurn)
-        /// As with the disk thread, a checkpoint thread.
+        /// A checkpoint thread has executed commands.
         case checkpointTurn(CheckpointTurn)
-        /// A client's operation begins; the number is its place in ``Simulation/operations``.
+        /// A client operation begins; the number is its index in ``Simulation/operations``.
         case invoked(operation: Int)
-        /// A client has got its answer, or has given up.
+        /// A client has received its response or timed out.
         case returned(operation: Int)
-        /// A request or answer is lost on its way.
+        /// A request or response was lost.
         case lost(Transit)
-        /// A request is on its way twice.
+        /// A request was duplicated.
         case duplicated(Transit)
-        /// A request got no answer in time.
+        /// A request timed out.
         case timedOut(Transit)
-        /// A connection broke, and the sender knows.
+        /// The sender detected a broken connection.
         case broke(Transit)
-        /// A planned fault begins or ends; the number is its place in the plan's faults.
+        /// A planned fault begins or ends; the number is its index in the plan's faults.
         case fault(index: Int, begins: Bool)
         /// A phase begins.
         case phase(Phase)
     }
 }
 
-/// A turn of a node loop.
+/// A turn of a node's event loop.
 public struct Turn {
     package let node: Int
-    /// Which of its lives.
+    /// The incarnation of the node's process.
     public let life: Int
     /// The node's own monotonic clock.
     public let now: Instant
     /// The node's own wall clock.
     public let wall: WallTime
-    /// What was stepped, in this order.
+    /// The events fed to the node, in order.
     public let events: [NodeEvent]
-    /// What the node asked for.
+    /// The effects that the node returned.
     public let effects: [NodeEffect]
 }
 
-/// What a disk thread has done.
+/// A batch that a log thread has executed.
 public struct LogTurn {
     package let node: Int
-    /// Which of its lives.
+    /// The incarnation of the node's process.
     public let life: Int
-    /// What it was given.
+    /// The commands executed.
     public let commands: [LogCommand]
-    /// What it reports.
+    /// The resulting reports.
     public let reports: [LogReport]
 }
 
-/// What a checkpoint thread has done.
+/// A batch that a checkpoint thread has executed.
 public struct CheckpointTurn {
     package let node: Int
-    /// Which of its lives.
+    /// The incarnation of the node's process.
     public let life: Int
-    /// What it was given.
+    /// The commands executed.
     public let commands: [CheckpointCommand]
-    /// What it reports.
+    /// The resulting reports.
     public let reports: [CheckpointReport]
 }
 
-/// Something on its way between two nodes.
+/// A message in flight between two nodes.
 public struct Transit: Sendable, Equatable {
-    /// What kind of thing.
+    /// The kinds of messages.
     public enum Kind: String, Sendable {
         /// A batch of messages.
         case request
-        /// The answer to one.
+        /// The response to a batch.
         case answer
-        /// A part of a snapshot, or the question for one.
+        /// A snapshot chunk, or the request for one.
         case part
     }
 
-    /// Who sent it.
+    /// The sender's index.
     public let from: Int
-    /// Whom it is for.
+    /// The receiver's index.
     public let to: Int
     /// The number of the batch or of the fetch.
     public let number: UInt64
-    /// What it is.
+    /// The kind of message.
     public let kind: Kind
 }
 
 /// How a process ended.
 public enum Death: Sendable, Equatable, CustomStringConvertible {
-    /// It was killed; what the kernel has in its cache survives.
+    /// The process was killed; the kernel's page cache survives.
     case killed
     /// The power failed.
     case power
-    /// It stopped itself.
+    /// The process exited on an error.
     case failed(String)
 
-    /// A few words.
+    /// A short description.
     public var description: String {
         switch self {
         case .killed: "killed"
@@ -128,12 +127,13 @@ public enum Death: Sendable, Equatable, CustomStringConvertible {
     }
 }
 
-/// A part of a run.
+/// A phase of a run.
 public enum Phase: String, Sendable {
-    /// Anything may go wrong.
+    /// Any fault may occur.
     case safety
-    /// All faults are over for the nodes of the core, and progress is demanded while clients go on.
+    /// The faults have ended for the healthy set, which must make progress while clients keep sending
+    /// requests.
     case liveness
-    /// The clients have stopped; all that is open must come to an end, and the nodes to the same state.
+    /// The clients have stopped. All pending requests must complete, and the nodes must converge.
     case settling
 }

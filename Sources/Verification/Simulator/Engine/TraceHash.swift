@@ -1,15 +1,15 @@
 import Primitives
 
-/// A checksum of all that has happened in a run, 128 bits wide: equal if and, for all that matters, only if
-/// two runs were the same, event by event.
+/// A 128-bit checksum of all events in a run. Barring collisions, two runs have the same hash only if they
+/// were identical.
 public struct TraceHash: Sendable, Equatable, CustomStringConvertible {
     private var low: UInt64 = 0x243f_6a88_85a3_08d3
     private var high: UInt64 = 0x1319_8a2e_0370_7344
 
-    /// The hash of a run in which nothing has happened.
+    /// Creates the hash of an empty run.
     public init() {}
 
-    /// Takes a number in.
+    /// Mixes in a number.
     public mutating func add(_ word: UInt64) {
         low = (low ^ word) &* 0x9e37_79b9_7f4a_7c15
         low ^= low >> 32
@@ -17,12 +17,12 @@ public struct TraceHash: Sendable, Equatable, CustomStringConvertible {
         high ^= high >> 29 ^ low
     }
 
-    /// Takes a signed number in.
+    /// Mixes in a signed number.
     public mutating func add(_ number: Int64) { add(UInt64(bitPattern: number)) }
-    /// Takes a number in.
+    /// Mixes in a number.
     public mutating func add(_ number: Int) { add(UInt64(bitPattern: Int64(number))) }
 
-    /// Takes bytes in.
+    /// Mixes in bytes.
     public mutating func add(_ bytes: [UInt8]) {
         add(UInt64(bytes.count))
         unsafe bytes.withUnsafeBytes { bytes in
@@ -41,13 +41,13 @@ public struct TraceHash: Sendable, Equatable, CustomStringConvertible {
         }
     }
 
-    /// Takes the hash of another run in.
+    /// Mixes in the hash of another run.
     public mutating func add(_ other: TraceHash) {
         add(other.low)
         add(other.high)
     }
 
-    /// Reads 32 hexadecimal digits; nil if they are something else.
+    /// Parses 32 hexadecimal digits. Returns nil for any other text.
     public init?(_ text: String) {
         guard text.utf8.count == 32, let high = UInt64(text.prefix(16), radix: 16),
             let low = UInt64(text.suffix(16), radix: 16)

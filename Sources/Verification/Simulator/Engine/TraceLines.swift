@@ -1,4 +1,4 @@
-// A run in lines: one for each step, for people.
+// A human-readable trace of a run, with one line per step.
 
 import Consensus
 import NodeCore
@@ -7,35 +7,35 @@ import Replication
 import Store
 import Wire
 
-/// Writes a line for each step, to a closure or into a bounded memory.
+/// Writes a line for each step, to a closure or a bounded buffer.
 public final class TraceLines: Observer {
-    /// What the columns mean.
+    /// Descriptions of the columns.
     public static let legend = [
         "step    counts from 1",
-        "time    true time since the run began, in seconds; no node knows it",
-        "who     n1, n2, … nodes; c0, c1, … clients; -- the world",
+        "time    true time since the run began, in seconds; nodes cannot see it",
+        "who     n1, n2, … nodes; c0, c1, … clients; -- the environment",
         "role    L leader, C candidate, P pre-candidate, F follower; then term, commit index and last index",
-        "what    came in: >peer asks, <peer answers, !failure, disk and checkpoint reports;"
-            + " then after -> what was asked for",
+        "what    inputs: >peer request, <peer response, !failure, disk and checkpoint reports; effects "
+            + "follow after ->",
     ]
 
     private let sink: ((String) -> Void)?
     private let limit: Int
     private var kept: [String] = []
 
-    /// Hands each line to `sink`.
+    /// Creates a trace that passes each line to `sink`.
     public init(sink: @escaping (String) -> Void) {
         self.sink = sink
         limit = 0
     }
 
-    /// Keeps the last lines.
+    /// Creates a trace that keeps the last `limit` lines.
     public init(keeping limit: Int) {
         sink = nil
         self.limit = limit
     }
 
-    /// The lines that were kept, oldest first.
+    /// The buffered lines, oldest first.
     public var lines: [String] { Array(kept.suffix(limit)) }
 
     /// Writes a line.
@@ -64,11 +64,11 @@ public final class TraceLines: Observer {
     private static func text(_ what: borrowing Step.What, in simulation: Simulation) -> String {
         switch copy what {
         case .started(let node):
-            return "\(who(node, simulation)) started, life \(simulation.nodes[node].life)"
+            return "\(who(node, simulation)) started, incarnation \(simulation.nodes[node].life)"
         case .refusedToStart(let node, let reason): return "n\(node + 1) can't start: \(reason)"
         case .died(let node, let death): return "n\(node + 1) died: \(death)"
         case .removed(let node, let peer):
-            return "\(who(node, simulation)) is told by n\(peer + 1) that it was removed"
+            return "\(who(node, simulation)) notified of its removal by n\(peer + 1)"
         case .paused(let node): return "\(who(node, simulation)) paused"
         case .resumed(let node): return "\(who(node, simulation)) resumed"
         case .turn(let turn):
@@ -90,9 +90,9 @@ public final class TraceLines: Observer {
         case .returned(let number):
             let operation = simulation.operations[number]
             return "c\(operation.client) #\(number) "
-                + (operation.outcome.map(TraceText.text) ?? "without outcome")
+                + (operation.outcome.map(TraceText.text) ?? "no outcome")
         case .lost(let transit): return "-- lost: \(TraceText.text(transit))"
-        case .duplicated(let transit): return "-- sent twice: \(TraceText.text(transit))"
+        case .duplicated(let transit): return "-- duplicated: \(TraceText.text(transit))"
         case .timedOut(let transit): return "-- timed out: \(TraceText.text(transit))"
         case .broke(let transit): return "-- connection broke: \(TraceText.text(transit))"
         case .fault(let index, let begins):

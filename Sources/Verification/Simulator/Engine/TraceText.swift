@@ -1,4 +1,4 @@
-// What happens in a run, in few words.
+// Short descriptions of events, effects and messages for traces.
 
 import Consensus
 import Linearizability
@@ -22,7 +22,7 @@ enum TraceText {
         case .transferLeadership(let target): "transfer to \(target.map { "n\($0)" } ?? "anyone")"
         case .peerRequest(_, let envelope, _):
             ">n\(envelope.from).\(envelope.batch)\(text(envelope.messages))"
-        case .peerRequestGone: "!request gone"
+        case .peerRequestGone: "!request connection closed"
         case .peerAnswered(let peer, let batch, let envelope):
             "<n\(peer).\(batch)\(text(envelope?.messages ?? []))"
         case .peerFailed(let peer, let batch, let reached):
@@ -41,8 +41,8 @@ enum TraceText {
         switch effect {
         case .log(let command): text(command)
         case .checkpoint(let command): text(command)
-        case .post(let envelope): "ask n\(envelope.to).\(envelope.batch)\(text(envelope.messages))"
-        case .answer(_, let envelope, _): "answer n\(envelope.to)\(text(envelope.messages))"
+        case .post(let envelope): "request n\(envelope.to).\(envelope.batch)\(text(envelope.messages))"
+        case .answer(_, let envelope, _): "respond n\(envelope.to)\(text(envelope.messages))"
         case .fetch(let id, let reference, let source): "fetch \(id): \(reference.position) from n\(source)"
         case .cancelFetch(let id): "cancel fetch \(id)"
         case .consistency(.hash(_, let round)): "hash \(round.index)"
@@ -55,20 +55,20 @@ enum TraceText {
     private static func text(_ effect: ReplicaEffect) -> String {
         switch effect {
         case .answered(let token, _, let outcome): "#\(token) \(text(outcome))"
-        case .refused(let token, _, let refusal): "#\(token) refused: \(refusal)"
+        case .refused(let token, _, let refusal): "#\(token) rejected: \(refusal)"
         case .readable(let token): "#\(token) readable"
-        case .readRefused(let token, let refusal): "#\(token) read refused: \(refusal)"
+        case .readRefused(let token, let refusal): "#\(token) read rejected: \(refusal)"
         case .transition(let transition):
             "\(transition.from) to \(transition.to), term \(transition.term): \(transition.reason)"
         case .transferEnded(let target, let outcome):
             "transfer to \(target.map { "n\($0)" } ?? "anyone") ended: \(outcome)"
         case .settled(let id, let outcome): "\(id) settled: \(text(outcome))"
         case .changed(let row): "changed: \(row)"
-        case .stepped(let step): "stepped: \(step)"
+        case .stepped(let step): "transition: \(step)"
         case .replaced: "the state was replaced"
-        case .announced(let id, let said): "\(id) says \(said.body.count) bytes to all"
+        case .announced(let id, let said): "\(id) broadcasts \(said.body.count) bytes"
         case .messageEnded(let number, let wasTaken): "message \(number) \(wasTaken ? "taken" : "expired")"
-        case .deliver(let note): "note for \(note.recipient)"
+        case .deliver(let note): "message for \(note.recipient)"
         case .traced(let id, _, let peer, _): "traced write \(id) from \(peer)"
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: "?"
         }
@@ -79,7 +79,7 @@ enum TraceText {
         case .persist(let persist): text(persist)
         case .read(let replicate): "read \(replicate.range.lowerBound)..<\(replicate.range.upperBound)"
         case .show: "show"
-        case .cut(let below, _): "cut below \(below)"
+        case .cut(let below, _): "compact below \(below)"
         case .stop: "stop"
         }
     }
@@ -105,16 +105,16 @@ enum TraceText {
         case .persisted(let sequence, _): "persisted \(sequence)"
         case .read(let replicate, let entries): "read \(entries.count) from \(replicate.range.lowerBound)"
         case .shown: "shown"
-        case .cut(_, let first): "cut, begins at \(first)"
+        case .cut(_, let first): "compacted, begins at \(first)"
         case .size(let bytes): "log of \(bytes) bytes"
-        case .storage(let isShort): isShort ? "DISK FULL" : "disk has room"
+        case .storage(let isShort): isShort ? "DISK FULL" : "disk has free space"
         }
     }
 
     static func text(_ command: CheckpointCommand) -> String {
         switch command {
         case .write(_, let reference): "write checkpoint \(reference.position)"
-        case .giveUp: "give up the checkpoint"
+        case .giveUp: "abort checkpoint"
         case .serve(_, let position, let offset, _): "serve \(position) at \(offset)"
         case .beginReceiving(let reference): "begin receiving \(reference.position)"
         case .receive(_, let offset, let bytes, let isLast):
@@ -126,10 +126,10 @@ enum TraceText {
     static func text(_ report: CheckpointReport) -> String {
         switch report {
         case .written(let reference, let cutBelow, let bytes, _):
-            "checkpoint \(reference.position) written, \(bytes) bytes, cut below \(cutBelow)"
+            "checkpoint \(reference.position) written, \(bytes) bytes, compact below \(cutBelow)"
         case .failed(let reason): "checkpoint failed: \(reason)"
         case .part(_, let offset, let bytes, let total):
-            "part of \(bytes?.count ?? -1) bytes at \(offset) of \(total)"
+            "chunk of \(bytes?.count ?? -1) bytes at \(offset) of \(total)"
         case .snapshotLoaded(_, let reference): "snapshot \(reference.position) loaded"
         case .snapshotStored(let reference): "snapshot \(reference.position) stored"
         case .damaged(let position, let reason): "checkpoint \(position) is damaged: \(reason)"
@@ -163,8 +163,8 @@ enum TraceText {
             case .rejected(let hint, let last): return "rejected\(term) hint \(hint) last \(last)"
             }
         case .heartbeat(let heartbeat):
-            return "beat\(term) commit \(heartbeat.commit) round \(heartbeat.round)"
-        case .heartbeatResponse(let round): return "beaten\(term) \(round)"
+            return "heartbeat\(term) commit \(heartbeat.commit) round \(heartbeat.round)"
+        case .heartbeatResponse(let round): return "heartbeatAck\(term) \(round)"
         case .voteRequest(let request):
             return "\(request.isPreVote ? "prevote?" : "vote?")\(term) last \(request.last)"
                 + (request.isTransfer ? " transfer" : "")
@@ -187,11 +187,11 @@ extension TraceText {
 
     static func text(_ action: ClientAction) -> String {
         switch action {
-        case .write(let operation, let forwards): text(operation) + (forwards ? "" : " (here only)")
+        case .write(let operation, let forwards): text(operation) + (forwards ? "" : " (no forwarding)")
         case .get(let key, let isStale): "get \(text(key))\(isStale ? " (stale)" : "")"
         case .range(let range, let limit, let isStale):
-            "range \(text(range.start))…, \(limit) at most\(isStale ? " (stale)" : "")"
-        case .evaluate(let transaction): "what if: \(transaction.recorded.words)"
+            "range \(text(range.start))…, limit \(limit)\(isStale ? " (stale)" : "")"
+        case .evaluate(let transaction): "evaluate: \(transaction.recorded.words)"
         }
     }
 
@@ -211,7 +211,7 @@ extension TraceText {
             "put \(text(key)) = \(text(value)) under \(lease)\(condition.map { " if \($0)" } ?? "")"
         case .coordinate(let command): "\(command)"
         case .typed(let type, let operation): "\(text(operation)) as \(type)"
-        case .fenced(let fences, let operation): "\(text(operation)) behind \(fences)"
+        case .fenced(let fences, let operation): "\(text(operation)) fenced by \(fences)"
         case .transaction(let transaction): transaction.recorded.words
         }
     }
@@ -225,9 +225,9 @@ extension TraceText {
         case .compacted(let revision): "compacted \(revision)"
         case .transaction(let outcome, let revision):
             "\(outcome.succeeded ? "then" : "else") at \(revision): \(outcome.recorded(upTo: nil).words)"
-        case .replayed(let outcome, let original): "as \(original): \(text(outcome))"
+        case .replayed(let outcome, let original): "replay of \(original): \(text(outcome))"
         case .coordinated(let outcome): "\(outcome)"
-        case .refused(let refusal): "refused by the store: \(refusal)"
+        case .refused(let refusal): "rejected by the store: \(refusal)"
         }
     }
 
@@ -240,7 +240,7 @@ extension TraceText {
             "\(items.map { "\(text($0.key))=\(text($0.value))" }.joined(separator: " "))"
                 + "\(more ? " …" : "") at \(revision)"
         case .evaluated(let outcome, let revision): "would be \(text(outcome)), seen at \(revision)"
-        case .refused(let reason): "REFUSED: \(reason)"
+        case .refused(let reason): "REJECTED: \(reason)"
         case .unknown(let reason): "UNKNOWN: \(reason)"
         }
     }

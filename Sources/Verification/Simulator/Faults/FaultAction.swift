@@ -1,19 +1,19 @@
-// What can be done to a simulated cluster. A run's faults are drawn up before it begins, so that they can be
-// read, and left out one by one.
+// The faults that can be injected into a simulated cluster. A run's faults are generated before it begins, so
+// that they can be printed and removed one at a time.
 
 public import Primitives
 
-/// Which node a fault befalls.
+/// The nodes that a fault affects.
 public enum Target: Sendable, Equatable, CustomStringConvertible {
     /// The node with this index.
     case node(Int)
-    /// The node that leads in the latest term when the fault begins; the given one if none does.
+    /// The leader of the latest term when the fault begins, or the given node if there is no leader.
     case leader(otherwise: Int)
-    /// The node that comes so many after the leader, or after node 0.
+    /// The node at this offset from the leader, or from node 0 if there is no leader.
     case follower(Int)
     /// Every node.
     case all
-    /// A majority of the nodes: this many from the given index on.
+    /// A majority: `count` consecutive nodes, starting at the given index.
     case several(from: Int, count: Int)
 
     /// As in `n3`, `the leader`, `all nodes`.
@@ -23,24 +23,24 @@ public enum Target: Sendable, Equatable, CustomStringConvertible {
         case .leader: "the leader"
         case .follower(let offset): "follower \(offset)"
         case .all: "all nodes"
-        case .several(let from, let count): "\(count) nodes from n\(from + 1) on"
+        case .several(let from, let count): "\(count) nodes starting at n\(from + 1)"
         }
     }
 }
 
-/// Which links a partition cuts.
+/// The shape of a network partition.
 public enum Partition: Sendable, Equatable, CustomStringConvertible {
-    /// One node can send to nobody, or hear nobody, or both.
+    /// One node cannot send, cannot receive, or both.
     case isolate(Target, sends: Bool, hears: Bool)
-    /// The nodes whose bit is set can't talk with the others; one way only if `oneWay`: they can't send.
+    /// The nodes in the bit mask are cut off from the others. With `oneWay`, they can still receive.
     case halves(UInt64, oneWay: Bool)
-    /// Two halves that only this node can reach.
+    /// Two halves that are cut off from each other, while this node reaches both.
     case bridge(Int, UInt64)
-    /// A node and the one that comes so many after it are cut off from the others, and have each other.
+    /// A node and the one at this offset from it reach only each other.
     case duo(Target, Int)
-    /// Two nodes can't talk with each other, but with all others; one way if `oneWay`.
+    /// Only the link between two nodes is cut; with `oneWay`, in one direction.
     case pair(Int, Int, oneWay: Bool)
-    /// Each node can only talk with its neighbours on a ring, which are a majority with itself.
+    /// Each node reaches only its neighbours on a ring, which form a majority together with it.
     case ring
 
     /// As in `n3 cut off`, `n1 n2 | n3 n4 n5`.
@@ -50,99 +50,100 @@ public enum Partition: Sendable, Equatable, CustomStringConvertible {
         }
         switch self {
         case .isolate(let target, true, true): return "\(target) cut off"
-        case .isolate(let target, false, _): return "\(target) hears nobody"
-        case .isolate(let target, true, _): return "\(target) can send to nobody"
+        case .isolate(let target, false, _): return "\(target) cannot receive"
+        case .isolate(let target, true, _): return "\(target) cannot send"
         case .halves(let mask, let oneWay): return "\(list(mask)) \(oneWay ? "-/->" : "|") the others"
-        case .bridge(let node, let mask): return "\(list(mask)) | n\(node + 1) sees all | the others"
-        case .duo(let target, let offset): return "\(target) and the one \(offset) on | the others"
+        case .bridge(let node, let mask): return "\(list(mask)) | n\(node + 1) reaches all | the others"
+        case .duo(let target, let offset): return "\(target) and the node at offset \(offset) | the others"
         case .pair(let a, let b, let oneWay): return "n\(a + 1) \(oneWay ? "-/->" : "|") n\(b + 1)"
-        case .ring: return "each hears only its neighbours on a ring"
+        case .ring: return "each node reaches only its neighbours on a ring"
         }
     }
 }
 
-/// Something that goes wrong, or is done on purpose.
+/// A fault or an operator action.
 public enum FaultAction: Sendable, Equatable {
-    /// The process ends at once; what the kernel has in its cache survives. It starts again at the end.
+    /// Kills the process; the kernel's page cache survives. The node restarts when the fault ends.
     case kill(Target)
-    /// The power fails: what was not synced is lost, kept, torn or garbled. It starts again at the end.
+    /// Cuts the power; unsynced data is lost, kept, torn or garbled. The node restarts when the fault ends.
     case powerCut(Target)
-    /// As one of these, in the middle of the disk operation that comes after so many others.
+    /// Kills the process or cuts the power during a disk operation, after `operations` others.
     case dieAtOperation(Target, operations: Int, power: Bool)
-    /// The process stands still, and its sockets fill.
+    /// Pauses the process, while its sockets keep filling.
     case pause(Target)
-    /// The disk thread stands still; the node loop goes on.
+    /// Stalls the log thread, while the event loop keeps running.
     case stallDisk(Target)
-    /// The node loop stands still; disk and checkpoint threads go on.
+    /// Stalls the event loop, while the log and checkpoint threads keep running.
     case stallLoop(Target)
-    /// The disk takes so many times as long.
+    /// Multiplies the disk's latency by `factor`.
     case slowDisk(Target, factor: Int)
-    /// The disk is full but for so many bytes.
+    /// Limits the disk's free space to `left` bytes.
     case diskFull(Target, left: Int)
-    /// The next call of this kind fails, after so many others.
+    /// Fails the next applicable disk operation, after `skipping` others.
     case diskError(Target, DiskFault, skipping: Int)
-    /// Something durable goes bad, and nobody is told.
+    /// Silently damages durable data.
     case damage(Target, Damage)
-    /// The wall clock jumps by so many milliseconds. If that lasts, it is set right again; else it is for
-    /// good.
+    /// Steps the wall clock. If the fault has a duration, the step is undone at its end; otherwise it is
+    /// permanent.
     case stepWall(Target, milliseconds: Int)
-    /// The monotonic clock runs fast by so many millionths (slow if negative).
+    /// Makes the monotonic clock run fast by this many parts per million, or slow if negative.
     case drift(Target, millionths: Int)
-    /// An operator asks a node to move leadership to another one, or to the most advanced one.
+    /// An operator asks a node to transfer leadership to a given node, or to the most up-to-date one.
     case transfer(to: Int?, asking: Target)
     /// Links are cut.
     case partition(Partition)
-    /// Links are cut and joined, cut and joined.
+    /// Links are repeatedly cut and restored.
     case flapping(Partition, period: Instant.Span)
-    /// Nothing passes from one node to another; what was sent arrives at the end all at once.
+    /// Holds back all messages from one node to another, and delivers them together when the fault ends.
     case clog(from: Int, to: Int)
     /// All connections between two nodes break.
     case reset(Int, Int)
-    /// Many messages are lost: so many in a million.
+    /// Messages are lost at this rate per million.
     case loss(perMillion: Int)
-    /// Everything takes longer by about so much.
+    /// All messages are delayed by about this much.
     case delay(Instant.Span)
     /// Clients can't reach this node; the other nodes can.
     case cutClients(Target)
-    /// Requests between nodes come once more after so long.
+    /// Requests between nodes are delivered a second time after this delay.
     case repeats(after: Instant.Span)
-    /// Clients ask so many times as often, all of the same node if one is named; if they are impatient, they
-    /// give up soon.
+    /// Clients send requests `factor` times as often, all to one node if a target is given. With `impatient`,
+    /// they use a short timeout.
     case rush(factor: Int, impatient: Bool, Target?)
-    /// The disk is lost with all that is on it. The node starts with an empty one at the end.
+    /// The disk is lost. The node restarts with an empty one when the fault ends.
     case loseDisk(Target)
-    /// The disk is copied, and at the end the copy takes its place.
+    /// The disk is copied, and replaced by that copy when the fault ends.
     case putBack(Target)
-    /// The power of two machines fails, and they come up with each other's disks. They have their own ones
-    /// back at the end.
+    /// Two machines lose power and try to start with each other's disks. They get their own disks back when
+    /// the fault ends.
     case swapDisks(Int, Int)
-    /// The machine's line carries so many bytes a second, in each direction.
+    /// Limits the machine's bandwidth to `rate` bytes per second in each direction.
     case thinLine(Target, rate: Int)
-    /// The machine has memory for so many more bytes.
+    /// Limits the machine's free memory to `left` bytes.
     case littleMemory(Target, left: Int)
-    /// A member runs the first release, so nodes that start from now on must keep to its forms.
+    /// A member runs the first release, so nodes that start from now on must use its formats.
     case oldRelease
 
-    /// How damage is done to what is durable.
+    /// The kinds of damage to durable data.
     public enum Damage: String, Sendable {
         /// A bit flips in an older segment of the log.
         case rotOldSegment
-        /// A bit flips in the newest segment, before its last sync: what follows proves that it was durable.
+        /// A bit flips in the newest segment, before its last synced write, which proves that the damaged
+        /// data was durable.
         case rotNewestSegment
         /// A bit flips in a checkpoint.
         case rotCheckpoint
         /// A bit flips in the newest checkpoint.
         case rotNewestCheckpoint
-        /// The next write to the log goes to another place of the platter.
+        /// The next write to the log lands at the wrong position on disk.
         case misdirectedWrite
-        /// The next write to the log never reaches the platter.
+        /// The next write to the log never reaches the disk.
         case lostWrite
-        /// A sector of a checkpoint can't be read any more.
+        /// A sector of a checkpoint becomes unreadable.
         case unreadableCheckpoint
-        /// The next read of the log has one wrong bit.
+        /// The next read of the log returns one flipped bit.
         case flippedRead
 
-        /// Whether a node that starts can't find it by itself.
+        /// Whether a starting node cannot detect the damage by itself.
         var isSilent: Bool {
             switch self {
             case .misdirectedWrite, .lostWrite, .flippedRead: true
@@ -155,19 +156,20 @@ public enum FaultAction: Sendable, Equatable {
 }
 
 extension FaultAction: CustomStringConvertible {
-    /// A few words.
+    /// A short description.
     public var description: String {
         switch self {
         case .kill(let target): "kill \(target)"
         case .powerCut(let target): "power cut of \(target)"
         case .dieAtOperation(let target, let count, let power):
-            "\(power ? "power cut" : "kill") of \(target) at its disk's change \(count) from now"
+            "\(power ? "power cut" : "kill") of \(target) after \(count) more disk operations"
         case .pause(let target): "pause \(target)"
         case .stallDisk(let target): "disk thread of \(target) stalls"
-        case .stallLoop(let target): "node loop of \(target) stalls"
+        case .stallLoop(let target): "event loop of \(target) stalls"
         case .slowDisk(let target, let factor): "disk of \(target) takes \(factor) times as long"
-        case .diskFull(let target, let left): "disk of \(target) full but for \(left) bytes"
-        case .diskError(let target, let fault, let skipping): "\(fault) on \(target) after \(skipping) others"
+        case .diskFull(let target, let left): "disk of \(target) has only \(left) bytes free"
+        case .diskError(let target, let fault, let skipping):
+            "\(fault) on \(target) after \(skipping) operations"
         case .damage(let target, let damage): "\(damage) on \(target)"
         case .stepWall(let target, let amount): "wall clock of \(target) jumps by \(amount) ms"
         case .drift(let target, let amount): "clock of \(target) runs \(amount) ppm fast"
@@ -175,26 +177,26 @@ extension FaultAction: CustomStringConvertible {
             "ask \(asked) to transfer leadership to \(node.map { "n\($0 + 1)" } ?? "anyone")"
         case .partition(let partition): "partition: \(partition)"
         case .flapping(let partition, let period):
-            "partition that flaps each \(period.milliseconds) ms: \(partition)"
+            "partition that flaps every \(period.milliseconds) ms: \(partition)"
         case .clog(let from, let to): "n\(from + 1) to n\(to + 1) clogged"
         case .reset(let a, let b): "connections between n\(a + 1) and n\(b + 1) break"
-        case .loss(let rate): "\(rate) of a million messages lost"
+        case .loss(let rate): "\(rate) messages per million lost"
         case .delay(let span): "all messages delayed by about \(span.milliseconds) ms"
         case .cutClients(let target): "clients cut off from \(target)"
-        case .repeats(let span): "all requests come once more after \(span.milliseconds) ms"
+        case .repeats(let span): "all requests duplicated after \(span.milliseconds) ms"
         case .rush(let factor, let impatient, let target):
-            "clients ask \(target.map { "\($0) " } ?? "")\(factor) times as often"
-                + (impatient ? ", and give up soon" : "")
+            "clients call \(target.map { "\($0) " } ?? "")\(factor) times as often"
+                + (impatient ? ", with a short timeout" : "")
         case .loseDisk(let target): "disk of \(target) lost"
-        case .putBack(let target): "disk of \(target) copied, and the copy put back at the end"
+        case .putBack(let target): "disk of \(target) copied, and restored from the copy at the end"
         case .swapDisks(let a, let b): "disks of n\(a + 1) and n\(b + 1) swapped"
-        case .thinLine(let target, let rate): "line of \(target) carries \(rate) bytes a second"
-        case .littleMemory(let target, let left): "memory of \(target) full but for \(left) bytes"
+        case .thinLine(let target, let rate): "bandwidth of \(target) limited to \(rate) bytes per second"
+        case .littleMemory(let target, let left): "memory of \(target) has only \(left) bytes free"
         case .oldRelease: "a member runs the first release"
         }
     }
 
-    /// The first word or two, to count by.
+    /// The name under which the statistics count this fault.
     public var kind: String {
         switch self {
         case .kill(.all), .powerCut(.all), .kill(.several), .powerCut(.several): "mass crash"
@@ -223,22 +225,22 @@ extension FaultAction: CustomStringConvertible {
         case .loseDisk: "lost disk"
         case .putBack: "older copy"
         case .swapDisks: "swapped disks"
-        case .thinLine: "thin line"
-        case .littleMemory: "little memory"
+        case .thinLine: "low bandwidth"
+        case .littleMemory: "low memory"
         case .oldRelease: "old release"
         }
     }
 }
 
-/// A fault of a run's schedule.
+/// A fault in a run's schedule.
 public struct PlannedFault: Sendable, Equatable, CustomStringConvertible {
-    /// Its number in the plan as it was drawn, whatever is left out.
+    /// The fault's number in the original plan, which reductions do not change.
     public var number: Int
-    /// When it begins.
+    /// The start time.
     public var at: Instant
-    /// How long it lasts; zero if that has no meaning.
+    /// The duration; zero if not applicable.
     public var lasts: Instant.Span
-    /// What happens.
+    /// The fault to inject.
     public var action: FaultAction
 
     /// As in `[12] 3.250 s, for 1.500 s: pause the leader`.
@@ -248,7 +250,7 @@ public struct PlannedFault: Sendable, Equatable, CustomStringConvertible {
     }
 }
 
-/// Nanoseconds as seconds with three digits after the point.
+/// Formats nanoseconds as seconds with three decimal places.
 func seconds(_ nanoseconds: Int64) -> String {
     let milliseconds = nanoseconds / 1_000_000
     let fraction = String(1000 + abs(milliseconds % 1000)).dropFirst()

@@ -1,11 +1,11 @@
 import Primitives
 
-/// Draws the schedule of faults.
+/// Generates the schedule of faults.
 struct FaultDrawing {
     let plan: Plan
     var random: SeededGenerator
     private var faults: [PlannedFault] = []
-    /// Of the kind that is being drawn.
+    /// The random stream of the fault family that is being generated.
     var own = SeededGenerator(seed: 0)
 
     init(plan: Plan, random: SeededGenerator) {
@@ -22,7 +22,7 @@ struct FaultDrawing {
             let count = family == .scenes ? own.number(in: 1...most) : own.magnitude(1...most)
             for _ in 0..<count { draw(family) }
         }
-        // By time; those of the same moment in the order drawn.
+        // Sort by time, and break ties by the order of generation.
         let order = faults.indices.sorted { a, b in
             faults[a].at != faults[b].at ? faults[a].at < faults[b].at : a < b
         }
@@ -34,7 +34,7 @@ struct FaultDrawing {
     }
 
     mutating func add(_ action: FaultAction, lasts: Instant.Span = .zero, at: Instant? = nil) {
-        // The first second is for the first leader.
+        // The fault can begin at any time in the safety phase.
         let latest = Int(plan.safety.nanoseconds)
         let drawn = Instant(nanoseconds: Int64(own.below(latest)))
         faults.append(PlannedFault(number: 0, at: at ?? drawn, lasts: lasts, action: action))
@@ -88,7 +88,7 @@ struct FaultDrawing {
         case .kills: add(.kill(target()), lasts: duration())
         case .powerCuts: add(.powerCut(target()), lasts: duration())
         case .diskDeaths:
-            // Some while the first folders and files are made.
+            // Some crashes happen while the first directories and files are being created.
             let isFirst = own.chance(150_000)
             let who = isFirst ? .node(own.below(plan.machineCount)) : target()
             add(
@@ -118,7 +118,7 @@ struct FaultDrawing {
         case .clogs, .partitions, .flapping, .resets, .loss, .slowLinks, .clientCuts: drawNetwork(family)
         case .wallSteps:
             let amount = own.magnitude(1_000...3_600_000_000)
-            // Every other clock is set right after a while, as by NTP.
+            // Half of the steps are corrected after a while, as NTP would.
             let lasts = amount % 2 == 0 ? Instant.Span.milliseconds(200 + amount % 10_000) : .zero
             add(.stepWall(target(), milliseconds: own.coin() ? amount : -amount), lasts: lasts)
         case .drift:
@@ -169,7 +169,7 @@ struct FaultDrawing {
         }
     }
 
-    /// Somebody is away for long, so that the log goes on without it and is cut.
+    /// Takes a node out for long enough that the entries it needs are compacted.
     private mutating func drawAbsence() {
         let node = own.below(plan.machineCount)
         let away: FaultAction =
@@ -181,7 +181,7 @@ struct FaultDrawing {
             }
         let (from, upTo) = (plan.profile.longest.nanoseconds / 4, plan.profile.longest.nanoseconds)
         let span = own.span(Instant.Span(nanoseconds: from), Instant.Span(nanoseconds: upTo))
-        // It is back before the end, so that there is something to see.
+        // The node returns before the faults end, so that it catches up during the safety phase.
         let latest = max(1, Int(plan.safety.nanoseconds - span.nanoseconds))
         let at = Instant(nanoseconds: Int64(own.below(latest)))
         add(away, lasts: span, at: at)

@@ -1,5 +1,5 @@
-// Limits of the product that a run draws small, so that what is rare in production is common here: rolled
-// segments, checkpoints, snapshots for followers, refused writes, entries read back from disk.
+// Production limits that a run may shrink, so that rare events become common: segment rollovers, checkpoints,
+// snapshots for followers, rejected writes and entries read back from disk.
 
 public import Consensus
 import Primitives
@@ -7,44 +7,45 @@ public import Replication
 public import Store
 public import WAL
 
-/// The product's limits as a run uses them. Every node has the same.
+/// The limits that a run uses, which are the same on every node.
 public struct Knobs: Sendable {
-    /// Parts of the knobs that can be set back to their defaults by themselves.
+    /// The groups of knobs that can be reset to their defaults independently.
     public enum Group: String, CaseIterable, Sendable {
-        /// Bounds of consensus.
+        /// Raft limits.
         case raft
-        /// Bounds of the replica.
+        /// Replica limits.
         case replica
         /// How often checkpoints are written.
         case checkpoints
         /// Sizes of the log's files.
         case log
-        /// History of the store.
+        /// The store's history retention.
         case history
-        /// Chunks of a snapshot that is fetched.
+        /// The chunk size of snapshot fetches.
         case fetch
     }
 
-    /// Consensus, apart from the node's number.
+    /// The Raft options, except for the node id.
     public var raft = Raft.Options(id: NodeID(1))
-    /// The replica.
+    /// The replica's limits.
     public var replica = Replica.Limits()
-    /// The log.
+    /// The log's limits.
     public var log: WAL.Limits
-    /// The store.
+    /// The store's limits.
     public var store = Store.Limits()
-    /// Bytes of one part of a snapshot.
+    /// The size of a snapshot chunk in bytes.
     public var fetchChunk = 4 << 20
-    /// What was drawn small, for people.
+    /// Descriptions of the limits that were shrunk.
     public internal(set) var notes: [(group: Group, text: String)] = []
 
-    /// The defaults of production, but for the log's segments, which would take too long to fill with zeros.
+    /// Creates the production defaults, except for smaller log segments, because full-size ones take too long
+    /// to fill with zeros.
     public init() {
         log = WAL.Limits(segmentBytes: 256 << 10, spareSliceBytes: 256 << 10)
         replica.leastLevel = .newest
     }
 
-    /// Sets a part back to its defaults.
+    /// Resets a group to its defaults.
     public mutating func reset(_ group: Group) {
         let plain = Knobs()
         switch group {
@@ -63,9 +64,9 @@ public struct Knobs: Sendable {
         notes.removeAll { $0.group == group }
     }
 
-    /// Draws some of them small.
+    /// Shrinks a random subset of the limits.
     mutating func draw(using random: inout SeededGenerator, pressure: Bool, everything: Bool) {
-        // One generator a group, so that a draw more in one does not change the others.
+        // One generator per group, so that an extra draw in one does not change the others.
         var (a, b, c, d, e, f) = (
             random.split(), random.split(), random.split(), random.split(), random.split(), random.split()
         )
@@ -93,12 +94,13 @@ public struct Knobs: Sendable {
             replica.entryCacheBytes = random.below(4096)
             note(.checkpoints, "entryCacheBytes", replica.entryCacheBytes)
         }
-        // Some snapshots take long, so that something may happen meanwhile.
+        // Small chunks make a snapshot fetch slow, so that other events can overlap with it.
         if random.chance(600_000) {
             fetchChunk = random.magnitude(16...2048)
             note(.fetch, "fetchChunk", fetchChunk)
         }
-        // The log is cut by whole segments: small ones, or nobody ever needs a snapshot.
+        // The log is compacted in whole segments, so they must be small or no follower would ever need a
+        // snapshot.
         guard random.chance(900_000) else { return }
         log.segmentBytes = 4096
         note(.log, "segmentBytes", log.segmentBytes)
@@ -158,7 +160,7 @@ public struct Knobs: Sendable {
         store.historyAge = Int64(random.magnitude(1...10_000))
         store.historyBytes = random.magnitude(512...65_536)
         store.stepsPerCommand = random.number(in: 1...8)
-        // The same number for more: no other is drawn, so that seeds keep what else they bring.
+        // Reuse this value rather than drawing new ones, so that existing seeds produce the same plans.
         store.deletionsAtOnce = store.stepsPerCommand
         replica.changesPerTurn = store.stepsPerCommand
         note(.history, "minimumRevisions", Int(store.minimumRevisions))

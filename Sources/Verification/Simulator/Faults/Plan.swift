@@ -1,51 +1,51 @@
 public import Primitives
 
-/// Everything about a run that is decided before it begins: it follows from the seed and the profile, and can
-/// be read and reduced.
+/// Everything about a run that is decided before it begins. It is derived from the seed and the profile, and
+/// can be printed and reduced.
 public struct Plan: Sendable {
-    /// The seed it was drawn from.
+    /// The seed from which the plan was generated.
     public let seed: UInt64
     /// The profile.
     public let profile: Profile
-    /// How many nodes there are at first; all of them vote.
+    /// The initial number of nodes, all of which are voters.
     public let nodeCount: Int
-    /// How many may join while the cluster runs.
+    /// The number of nodes that may join while the cluster runs.
     public internal(set) var newcomers = 0
-    /// How long anything may go wrong. Then the faults end, and progress is demanded.
+    /// The duration of the safety phase. After it the faults end, and the cluster must make progress.
     public internal(set) var safety: Instant.Span
-    /// The kinds of faults that were drawn.
+    /// The fault families that are enabled.
     public internal(set) var families: [FaultFamily] = []
-    /// Limits of the product.
+    /// The nodes' limits.
     public internal(set) var knobs = Knobs()
     /// The links between nodes.
     public internal(set) var network = NetworkPlan()
     /// The nodes' disks and processors.
     public internal(set) var machines: [MachinePlan] = []
-    /// Who asks what.
+    /// The clients and their behaviour.
     public internal(set) var clients: [ClientPlan] = []
-    /// What the clients' keys are.
+    /// The keys that the clients use.
     public internal(set) var keys = KeyPlan()
-    /// What else clients use.
+    /// The clients' use of leases, locks, queues and other coordination features.
     public internal(set) var coordination = CoordinationPlan()
-    /// What goes wrong, in the order of time.
+    /// The faults, in time order.
     public internal(set) var faults: [PlannedFault] = []
-    /// The nodes on which what is durable may go bad, fewer than half: so that of everything acknowledged a
-    /// majority has a copy that is intact or known not to be.
+    /// The nodes whose durable data may be damaged. They are a minority, so for all acknowledged data a
+    /// majority has a copy that is either intact or known to be damaged.
     public internal(set) var fragile: [Int] = []
-    /// The nodes that are healed at the end, at least a majority; the rest stays as it is.
+    /// The nodes that are healed after the safety phase: at least a majority. The others keep their faults.
     public internal(set) var core: [Int] = []
-    /// Whether leadership is handed over when all is well again.
+    /// Whether a leadership transfer is tested after the cluster has recovered.
     public internal(set) var endsWithTransfer = false
-    /// Whether one link is cut when all is well again.
+    /// Whether cutting one link is tested after the cluster has recovered.
     public internal(set) var endsWithCut = false
-    /// What befalls one machine when all is well again.
+    /// The fault that hits one machine after the cluster has recovered.
     public internal(set) var ordeal: Ordeal?
-    /// Who is to belong to the cluster, in the order of time: in most runs all nodes, always.
+    /// The membership changes, in time order. Most runs have none.
     public internal(set) var members: [PlannedMembers] = []
-    /// How it was reduced.
+    /// The reduction that was applied.
     public internal(set) var reduction = Reduction()
 
-    /// Seeds of what is drawn during the run.
+    /// The seeds of the random streams used during the run.
     var seeds = Seeds()
 
     struct Seeds: Sendable {
@@ -57,12 +57,12 @@ public struct Plan: Sendable {
         var nodes: UInt64 = 0
     }
 
-    /// Draws the plan of a seed.
+    /// Generates the plan for a seed.
     ///
-    /// - Parameter nodes: how many nodes, at most 64; nil for as many as the profile has.
+    /// - Parameter nodes: the number of nodes, at most 64; nil for the profile's default.
     public init(seed: UInt64, profile: Profile, nodes: Int? = nil, reduction: Reduction = Reduction()) {
         var random = SeededGenerator(seed: seed ^ fnv1a(profile.rawValue.utf8))
-        // Mostly as many as the profile has; but what is wrong about even numbers shows with even ones only.
+        // Usually the profile's node count, but some bugs only appear with an even number of nodes.
         let drawn = [3, 4][random.below(2)]
         let isOther = (profile == .std && random.chance(250_000)) || (profile == .members && random.coin())
         let usual = profile == .scarce && random.coin() ? 3 : profile.nodeCount
@@ -85,7 +85,7 @@ public struct Plan: Sendable {
         reduction.apply(to: &self)
     }
 
-    /// The plan in lines for people.
+    /// A human-readable description, as lines.
     public var description: [String] {
         let joining: String = newcomers > 0 ? "\(newcomers) may join, " : ""
         let kinds: String = families.isEmpty ? "none" : families.map(\.rawValue).joined(separator: " ")
@@ -108,7 +108,7 @@ public struct Plan: Sendable {
         let cut: String = endsWithCut ? ", then a link cut" : ""
         lines.append("healed at the end: \(names(of: core))\(transfer)\(cut)")
         if let ordeal { lines.append("then: \(ordeal)") }
-        if !members.isEmpty { lines.append("changes of the members: \(members.count)") }
+        if !members.isEmpty { lines.append("membership changes: \(members.count)") }
         lines += members.map { "  \($0)" }
         lines.append("faults: \(faults.count)")
         lines += faults.map { "  \($0)" }
@@ -118,57 +118,57 @@ public struct Plan: Sendable {
     private func names(of nodes: [Int]) -> String { nodes.map { "n\($0 + 1)" }.joined(separator: " ") }
 }
 
-/// How links behave when nothing particular is wrong with them.
+/// The behaviour of links when no planned fault affects them.
 public struct NetworkPlan: Sendable, CustomStringConvertible {
-    /// The least that a message takes.
+    /// The minimum delay of a message.
     public internal(set) var least = Instant.Span.microseconds(60)
-    /// What it takes beyond that, on average.
+    /// The mean delay beyond the minimum.
     public internal(set) var mean = Instant.Span.microseconds(60)
-    /// Messages of a million that take fifty times as long.
+    /// Messages per million that take fifty times as long.
     public internal(set) var heavyTail = 0
-    /// Messages of a million that are lost.
+    /// Messages per million that are lost.
     public internal(set) var loss = 0
-    /// Requests of a million that arrive a second time.
+    /// Requests per million that are duplicated.
     public internal(set) var duplicates = 0
-    /// Connections of a million requests that break.
+    /// Requests per million whose connection breaks.
     public internal(set) var breaks = 0
-    /// Bodies of a million that arrive with a wrong bit.
+    /// Bodies per million that arrive with a flipped bit.
     public internal(set) var corruption = 0
-    /// Whether messages of a link overtake each other.
+    /// Whether messages on a link can be reordered.
     public internal(set) var reorders = false
-    /// Parts of snapshots of a million that don't arrive.
+    /// Snapshot chunks per million that are lost.
     public internal(set) var fetchFailures = 0
 
-    /// A line for people.
+    /// A one-line description.
     public var description: String {
         "delay \(least.microseconds)+\(mean.microseconds) us, heavy tail \(heavyTail), loss \(loss), "
-            + "duplicates \(duplicates), breaks \(breaks), corruption \(corruption), "
-            + "fetch failures \(fetchFailures) of a million\(reorders ? ", reorders" : "")"
+            + "duplicates \(duplicates), breaks \(breaks), corruption \(corruption), fetch failures "
+            + "\(fetchFailures) per million\(reorders ? ", reorders" : "")"
     }
 }
 
-/// A node's machine.
+/// The characteristics of a node's machine.
 public struct MachinePlan: Sendable {
-    /// What a turn of the node loop costs.
+    /// The fixed cost of an event loop turn.
     public internal(set) var turn = Instant.Span.microseconds(15)
-    /// What each event of a turn costs.
+    /// The cost of each event in a turn.
     public internal(set) var event = Instant.Span.microseconds(4)
-    /// What a sync takes.
+    /// The latency of a sync.
     public internal(set) var sync = Instant.Span.microseconds(400)
     /// How long a process takes to start.
     public internal(set) var start = Instant.Span.milliseconds(20)
-    /// Whether it writes checkpoints as rarely as in production.
+    /// Whether the node writes checkpoints as rarely as in production.
     public internal(set) var isLazy = false
-    /// How far its wall clock is ahead, in milliseconds.
+    /// How far the wall clock is ahead, in milliseconds.
     public internal(set) var wallOffset = 0
-    /// How much its clock is fast, in millionths.
+    /// How fast the clock runs, in parts per million.
     public internal(set) var drift = 0
 }
 
 /// The keys that clients use.
 public struct KeyPlan: Sendable {
-    /// Keys that hold values.
+    /// The number of keys that hold arbitrary values.
     public internal(set) var plain = 4
-    /// Keys that hold numbers.
+    /// The number of keys that hold counters.
     public internal(set) var counters = 1
 }

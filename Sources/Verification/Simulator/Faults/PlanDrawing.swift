@@ -1,8 +1,8 @@
 import Consensus
 import Primitives
 
-/// Draws a plan. Each concern has a generator of its own, and each kind of fault too, so that a change in how
-/// one is drawn leaves the others as they were.
+/// Generates a plan. Each aspect and each fault family has its own random stream, so that changing how one is
+/// generated does not affect the others.
 struct PlanDrawing {
     var swarm: SeededGenerator
     var network: SeededGenerator
@@ -14,7 +14,7 @@ struct PlanDrawing {
 
     mutating func fill(_ plan: inout Plan) {
         let possible = FaultFamily.all(in: plan.profile)
-        // Now and then nothing goes wrong at all.
+        // A few runs have no faults at all.
         let isCalm = swarm.chance(10_000)
         let drawn = FaultFamily.allCases.filter { !$0.isScarce || plan.profile == .scarce }.map { family in
             let often = family == .scenes || family == .snapshotPressure
@@ -37,15 +37,16 @@ struct PlanDrawing {
     private mutating func fillOrdeal(_ plan: inout Plan) {
         plan.ordeal = Ordeal(
             trouble: swarm.pick(Ordeal.Trouble.allCases), befallsLeader: swarm.chance(750_000))
-        // Times are promised for the limits of production.
+        // The timing guarantees only hold with the production limits.
         plan.families.removeAll { $0 == .smallLimits || $0 == .snapshotPressure }
-        // But for this one: nobody is to rest from a hand-over among the faults before.
+        // One exception: shorten the pause between automatic transfers, so that one during the earlier faults
+        // does not block the next.
         plan.knobs.raft.overtakenPause = .seconds(2)
     }
 
     private mutating func fillMachines(_ plan: inout Plan) {
-        // In some runs some nodes write checkpoints as rarely as in production, so that logs reach back
-        // differently far.
+        // In some runs, some nodes write checkpoints as rarely as in production, so that the logs begin at
+        // different indexes.
         let lazy = machines.chance(400_000) ? 500_000 : 0
         for _ in 0..<plan.machineCount {
             var machine = MachinePlan()
@@ -115,20 +116,20 @@ struct PlanDrawing {
         }
     }
 
-    /// Who is fragile, and who is healed.
+    /// Chooses the nodes whose disks may be damaged, and those that are healed.
     private mutating func fillCore(_ plan: inout Plan) {
         let order = shuffled(plan.nodeCount)
         let minority = (plan.nodeCount - 1) / 2
         let (fragile, healsAll, left) = (
             swarm.number(in: 0...max(0, minority)), swarm.coin() || plan.ordeal != nil,
-            // A bare majority is the hardest to please.
+            // A bare majority is the hardest case for liveness.
             swarm.coin() ? max(0, minority) : swarm.number(in: 0...max(0, minority))
         )
         (plan.endsWithTransfer, plan.endsWithCut) = (swarm.coin(), swarm.coin())
         if plan.ordeal != nil { (plan.endsWithTransfer, plan.endsWithCut) = (false, false) }
         if plan.families.contains(.damage) { plan.fragile = order.prefix(max(1, fragile)).sorted() }
         if minority == 0 { plan.fragile = [] }
-        // The fragile ones come first, since they may be lost for good.
+        // The damageable nodes are the first to be left unhealed, because they may be lost permanently.
         plan.core = healsAll ? Array(0..<plan.nodeCount) : order.dropFirst(left).sorted()
         for newcomer in plan.nodeCount..<plan.machineCount {
             if healsAll || swarm.coin() { plan.core.append(newcomer) }

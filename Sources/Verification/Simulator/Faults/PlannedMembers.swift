@@ -1,73 +1,74 @@
 import Primitives
 import Replication
 
-/// A wish of the operator's about who belongs to the cluster.
+/// A membership change that the operator requests.
 public struct PlannedMembers: Sendable, CustomStringConvertible {
-    /// What is wished. Numbers stand for members by their places in a list that is only known then.
+    /// The kind of change. Members are identified by their index in a list that is only known when the change
+    /// is made.
     enum Wish: Sendable {
-        /// A machine that was never there comes, for a vote or as a copy; a member goes for it, if one is
-        /// named.
+        /// A new machine joins as a voter or learner, optionally replacing a member.
         case join(asLearner: Bool, replaces: Int?)
-        /// A member goes.
+        /// A member leaves.
         case leave(Int)
-        /// Those whose bits are set are to decide, the others keep copies.
+        /// The members in the bit mask become voters, and the others learners.
         case voters(UInt64)
-        /// Those whose bits are set stay, all others go at once.
+        /// The members in the bit mask stay, and all others leave at once.
         case stay(UInt64)
-        /// A process of another cluster answers where a member was.
+        /// A process of another cluster responds at a member's address.
         case stranger(Int)
     }
 
-    /// When it is said.
+    /// The time of the request.
     let at: Instant.Span
-    /// The node that is told, among those that are there.
+    /// The node that receives the request, or another one if it does not exist.
     let node: Int
     let wish: Wish
 
-    /// A line for people.
+    /// A one-line description.
     public var description: String {
         let text =
             switch wish {
             case .join(let asLearner, let replaces):
-                "a new node comes\(asLearner ? " as a learner" : "")"
-                    + (replaces.map { " for member \($0)" } ?? "")
-            case .leave(let member): "member \(member) goes"
-            case .voters(let mask): "members \(String(mask, radix: 2)) vote, the others learn"
-            case .stay(let mask): "members \(String(mask, radix: 2)) stay, the others go"
-            case .stranger(let member): "another cluster answers in the place of member \(member)"
+                "a new node joins\(asLearner ? " as a learner" : "")"
+                    + (replaces.map { ", replacing member \($0)" } ?? "")
+            case .leave(let member): "member \(member) leaves"
+            case .voters(let mask): "members \(String(mask, radix: 2)) become voters, the others learners"
+            case .stay(let mask): "members \(String(mask, radix: 2)) stay, the others leave"
+            case .stranger(let member): "another cluster responds at the address of member \(member)"
             }
         return "\(seconds(at.nanoseconds)) s: \(text)"
     }
 }
 
 extension Plan {
-    /// Machines that the run has, those included that come later.
+    /// The number of machines, including those that join later.
     var machineCount: Int { nodeCount + newcomers }
 
     private func memberDraws(_ concern: String) -> SeededGenerator {
         SeededGenerator(seed: seed ^ fnv1a(concern.utf8))
     }
 
-    /// Draws how many machines may come.
+    /// Draws the number of machines that may join.
     mutating func drawNewcomers() {
         var random = memberDraws("newcomers")
         if profile == .members { newcomers = random.number(in: 1...4) }
     }
 
-    /// Draws changes of the members, from numbers of their own, so that all else stays as it is.
+    /// Draws the membership changes from a separate random stream, so that the rest of the plan is
+    /// unaffected.
     mutating func drawMembers() {
         guard profile == .members else { return }
         var random = memberDraws("members")
         if random.coin() { knobs.replica.joiningLag = UInt64(random.magnitude(1...64)) }
         for _ in 0..<random.number(in: 2...12) {
             var moment = random.span(.zero, safety)
-            // Mostly just before something goes wrong.
+            // Often just before a fault.
             if !faults.isEmpty, random.coin() {
                 let fault = faults[random.below(faults.count)].at
                 let before = random.span(.zero, .milliseconds(300))
                 moment = max(.zero, Instant.Span(nanoseconds: fault.nanoseconds) - before)
             }
-            // The first in the list are the leader, and those that are down.
+            // The list begins with the leader and the nodes that are down.
             let member = random.coin() ? random.below(2) : random.below(8)
             let wish: PlannedMembers.Wish =
                 switch random.below(20) {

@@ -1,22 +1,22 @@
 import Primitives
 
-/// How large a simulated cluster is, how long it runs, and what may go wrong.
+/// The size of a simulated cluster, the length of the run and the faults that can occur.
 public enum Profile: String, CaseIterable, Sendable {
     /// Three nodes for 15 virtual seconds; crashes only.
     case lite
     /// Five nodes for about 60 virtual seconds; all faults.
     case std
-    /// As `std`, and who decides changes, mostly just before something fails.
+    /// Like `std`, with membership changes, often just before a fault.
     case members
-    /// Three or five nodes for about 30 virtual seconds; the faults of `std`, thin lines, little memory,
-    /// swapped disks and old releases. Half of the runs end with an ``Ordeal``.
+    /// Three or five nodes for about 30 virtual seconds; the faults of `std`, plus low bandwidth, low memory,
+    /// swapped disks and old releases. Half of the runs end with a ``MachineFault``.
     case scarce
     /// Fifty voters for 30 virtual seconds; all faults.
     case wide
     /// Five nodes for 24 virtual hours; few faults.
     case long
 
-    /// How many nodes, unless somebody wants another number.
+    /// The default number of nodes.
     public var nodeCount: Int {
         switch self {
         case .lite: 3
@@ -25,7 +25,7 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    /// How long anything may go wrong.
+    /// The duration of the safety phase.
     var safety: Instant.Span {
         switch self {
         case .lite: .seconds(12)
@@ -35,7 +35,7 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    /// Operations of all clients in that time, if nothing goes wrong.
+    /// The total number of client operations in the safety phase, in the absence of faults.
     var operations: ClosedRange<Int> {
         switch self {
         case .lite: 60...200
@@ -45,7 +45,6 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    /// How often each kind of fault befalls a run at most.
     var faultsOfAKind: Int {
         switch self {
         case .lite: 8
@@ -55,7 +54,7 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    /// The longest that a crash, a pause or a partition lasts.
+    /// The maximum duration of a crash, pause or partition.
     var longest: Instant.Span {
         switch self {
         case .lite: .seconds(5)
@@ -65,19 +64,19 @@ public enum Profile: String, CaseIterable, Sendable {
     }
 }
 
-/// A kind of fault that a run is drawn with or without (swarm testing: Groce and others, ISSTA 2012).
+/// A family of faults that each run randomly enables or disables (swarm testing: Groce et al., ISSTA 2012).
 public enum FaultFamily: String, CaseIterable, Sendable {
-    /// Links are slow, some messages very.
+    /// Links are slow, and some messages are much slower still.
     case slowLinks
     /// Messages and connections are lost.
     case loss
     /// Requests arrive twice.
     case duplicates
-    /// Requests overtake each other.
+    /// Requests are reordered.
     case reordering
-    /// Bytes are changed on their way.
+    /// Bytes are corrupted in transit.
     case corruption
-    /// Links are stuck, and then deliver everything at once.
+    /// Links hold back messages and then deliver them all at once.
     case clogs
     /// Groups of nodes are cut off from each other.
     case partitions
@@ -89,37 +88,37 @@ public enum FaultFamily: String, CaseIterable, Sendable {
     case kills
     /// The power fails.
     case powerCuts
-    /// Processes die in the middle of a disk operation.
+    /// Processes crash during a disk operation.
     case diskDeaths
-    /// Many processes die at the same moment.
+    /// Many processes crash at the same time.
     case massCrashes
-    /// Processes stand still.
+    /// Processes are paused.
     case pauses
-    /// One thread of a process stands still.
+    /// One thread of a process stalls.
     case stalls
     /// Disks are slow.
     case slowDisks
     /// Disks are full.
     case fullDisks
-    /// Calls to the disk fail.
+    /// Disk operations fail.
     case diskErrors
-    /// What is durable goes bad.
+    /// Durable data is damaged.
     case damage
     /// Wall clocks jump.
     case wallSteps
     /// Clocks run at different rates.
     case drift
-    /// Leadership is moved by hand.
+    /// The operator transfers leadership.
     case transfers
     /// Checkpoints are frequent, and followers that lag need snapshots.
     case snapshotPressure
-    /// Limits of the product are small.
+    /// The nodes' limits are small.
     case smallLimits
     /// Clients can't reach some nodes.
     case clientCuts
-    /// Several things happen in an order in which known bugs show.
+    /// Several faults occur in a sequence that is known to expose bugs.
     case scenes
-    /// Lines carry little.
+    /// Links have low bandwidth.
     case thinLines
     /// Memory runs out.
     case littleMemory
@@ -128,10 +127,10 @@ public enum FaultFamily: String, CaseIterable, Sendable {
     /// A member runs the first release.
     case oldRelease
 
-    /// Whether only runs of the profile `scarce` have it.
+    /// Whether only the `scarce` profile uses this family.
     var isScarce: Bool { [.thinLines, .littleMemory, .swappedDisks, .oldRelease].contains(self) }
 
-    /// Those of a profile.
+    /// Returns the families that a profile can use.
     static func all(in profile: Profile) -> [FaultFamily] {
         profile == .lite ? [.kills, .powerCuts, .diskDeaths, .massCrashes] : allCases
     }

@@ -1,26 +1,26 @@
 public import Primitives
 
-/// What is left out of a plan, to find the smallest run that still fails. It can be written on a command
-/// line.
+/// The parts removed from a plan in the search for the smallest run that still fails. It can be passed on the
+/// command line.
 public struct Reduction: Sendable, Equatable, CustomStringConvertible {
-    /// Faults that are left out, by number.
+    /// The numbers of the removed faults.
     public var faults: [Int] = []
-    /// Clients that are left out, by number.
+    /// The numbers of the removed clients.
     public var clients: [Int] = []
-    /// Limits that have their defaults.
+    /// The knob groups that are reset to their defaults.
     public var knobs: [Knobs.Group] = []
-    /// Whether links have no faults of their own.
+    /// Whether the links' background faults are disabled.
     public var plainNetwork = false
     /// When the faults end; nil if as planned.
     public var safety: Instant.Span?
 
-    /// Nothing is left out.
+    /// Creates a reduction that removes nothing.
     public init() {}
 
-    /// Whether nothing is left out.
+    /// Whether nothing is removed.
     public var isEmpty: Bool { self == Reduction() }
 
-    /// The form for a command line, as in `faults=1,4-7;knobs=log;until=2500ms`.
+    /// The command-line format, as in `faults=1,4-7;knobs=log;until=2500ms`.
     public var description: String {
         var parts: [String] = []
         if !faults.isEmpty { parts.append("faults=" + Self.ranges(faults)) }
@@ -31,7 +31,7 @@ public struct Reduction: Sendable, Equatable, CustomStringConvertible {
         return parts.joined(separator: ";")
     }
 
-    /// Reads what ``description`` gives; nil if it is something else.
+    /// Parses ``description``. Returns nil if the text is malformed.
     public init?(_ text: String) {
         for part in text.split(separator: ";") {
             let halves = part.split(separator: "=", maxSplits: 1)

@@ -1,5 +1,6 @@
-// Scenes: a few faults in an order and at a distance of time in which known bugs of other systems show. Drawn
-// by themselves they would hardly ever meet so. Each is a fault of its own in the plan, and can be left out.
+// Scenarios: sequences of faults with the order and timing that exposed known bugs in other systems.
+// Independently drawn faults would rarely coincide like this. Each step is a separate fault in the plan, so
+// it can be removed.
 
 import Primitives
 
@@ -26,7 +27,7 @@ extension FaultDrawing {
         }
     }
 
-    /// A moment that leaves so much time before the faults end.
+    /// Returns a random time at least `rest` before the faults end.
     private mutating func moment(leaving rest: Instant.Span) -> Instant {
         let latest = plan.safety.nanoseconds - rest.nanoseconds
         return Instant(nanoseconds: Int64(own.below(max(1, Int(latest)))))
@@ -45,9 +46,9 @@ extension FaultDrawing {
 
     private mutating func follower() -> Int { own.number(in: 1...(plan.machineCount - 1)) }
 
-    /// The leader keeps one follower and loses the others: what is asked on this side while they go on must
-    /// not be answered from what these two have. The follower's disk may be slow meanwhile, so that what it
-    /// has under way is replaced before it is there.
+    /// Partitions the leader and one follower from the others. Requests to this minority must not be served
+    /// from its state while the majority moves on. The follower's disk may be slow, so that its entries are
+    /// truncated before they are durable.
     private mutating func drawDuo() {
         let (offset, lasts, at) = (follower(), span(800, 3000), moment(leaving: .seconds(5)))
         rush(at: at, lasts: lasts + .milliseconds(500), impatient: own.coin())
@@ -60,8 +61,8 @@ extension FaultDrawing {
         add(.partition(.duo(.leader(otherwise: 0), offset)), lasts: lasts, at: cut + .milliseconds(1))
     }
 
-    /// A node is away while clients write much, so that it needs a snapshot when it is back; and then
-    /// something happens again.
+    /// Takes a node out during heavy writes, so that it needs a snapshot when it returns, and then injects
+    /// further faults.
     private mutating func drawLeftBehind() {
         let node = own.below(plan.machineCount)
         let (lasts, at) = (span(1200, 8000), moment(leaving: .seconds(12)))
@@ -75,19 +76,20 @@ extension FaultDrawing {
             case 0: .pause(.node(node))
             case 1: .powerCut(.node(node))
             case 2: .kill(.node(node))
-            // It hears all and can't say so: the leader, which cuts its log, does not know what it has.
+            // The node receives but cannot respond, so the leader compacts its log without knowing the node's
+            // match index.
             case 3: .partition(.isolate(.node(node), sends: true, hears: false))
             default: .partition(.isolate(.node(node), sends: true, hears: true))
             }
         add(away, lasts: lasts, at: at)
         if own.chance(400_000) {
-            // The snapshot takes long.
+            // Slow down the snapshot fetch.
             add(.delay(span(5, 60)), lasts: .seconds(3), at: back)
         }
         for _ in 0..<own.number(in: 0...2) { drawReturn(of: node, at: back + span(1, 1500)) }
     }
 
-    /// Something that happens when a node has come back.
+    /// Adds a fault shortly after a node has returned.
     private mutating func drawReturn(of node: Int, at moment: Instant) {
         switch own.below(9) {
         case 0, 1:
@@ -109,7 +111,7 @@ extension FaultDrawing {
         }
     }
 
-    /// A leader alone fills its log with what nobody else will have, while the others go on.
+    /// Isolates the leader, which fills its log with entries that will never commit while the others move on.
     private mutating func drawTwoLogs() {
         let at = moment(leaving: .seconds(6))
         let (first, second) = (span(600, 1300), span(200, 2000))
@@ -125,8 +127,8 @@ extension FaultDrawing {
         add(.kill(who), lasts: span(10, 300), at: at + lasts + span(1, 300))
     }
 
-    /// The same just before the faults end, and then all start again, or a bare majority of them: it must
-    /// agree on a leader, although one log is longer and another one later.
+    /// Creates divergent logs just before the faults end, and then restarts all nodes, of which only a bare
+    /// majority may return. They must elect a leader although one log is longer and another has a later term.
     private mutating func drawLastMinute() {
         let lasts = span(600, 1600)
         let at = Instant(nanoseconds: plan.safety.nanoseconds - lasts.nanoseconds)
@@ -139,7 +141,7 @@ extension FaultDrawing {
             at: Instant(nanoseconds: plan.safety.nanoseconds - span(1, 300).nanoseconds))
     }
 
-    /// What is durable goes bad, and soon after that the node starts again.
+    /// Damages durable data, and restarts the node soon afterwards.
     private mutating func drawDamageAndStart() {
         let node = Target.node(own.pick(plan.fragile))
         let at = moment(leaving: .seconds(4))
@@ -154,8 +156,9 @@ extension FaultDrawing {
         add(own.coin() ? .kill(node) : .powerCut(node), lasts: span(10, 1000), at: death)
     }
 
-    /// A disk is lost, or put back from an older copy, while another node is behind; then the leader, which
-    /// has everything, goes too. The two that are left must not decide that there was nothing.
+    /// Loses a disk, or restores it from an older copy, while another node is behind, and then kills the
+    /// leader, which has all entries. The remaining two must not conclude that the missing entries never
+    /// existed.
     private mutating func drawForgetting() {
         let node = own.pick(plan.fragile)
         let (at, lasts) = (moment(leaving: .seconds(8)), span(500, 3000))
@@ -173,7 +176,7 @@ extension FaultDrawing {
             at: at + lasts + own.span(.zero, .milliseconds(300)))
     }
 
-    /// The power fails again and again while the log grows and is cut.
+    /// Cuts the power repeatedly while the log grows and is compacted.
     private mutating func drawPowerCuts() {
         let at = moment(leaving: .seconds(5))
         rush(at: at, lasts: .seconds(3))
@@ -190,7 +193,7 @@ extension FaultDrawing {
         }
     }
 
-    /// Leadership is to go to a node that can't take it at once.
+    /// Transfers leadership to a node that cannot take over immediately.
     private mutating func drawTransfer() {
         let (node, at, lasts) = (own.below(plan.machineCount), moment(leaving: .seconds(4)), span(300, 2000))
         rush(at: at, lasts: lasts + .milliseconds(200))
@@ -207,7 +210,7 @@ extension FaultDrawing {
         add(trouble, lasts: lasts, at: own.chance(300_000) ? asked + span(1, 50) : at)
     }
 
-    /// Leadership goes away and comes back, while what was sent before is still on its way.
+    /// Transfers leadership away and back while earlier messages are still in flight.
     private mutating func drawThereAndBack() {
         let at = moment(leaving: .seconds(6))
         let first = own.below(plan.machineCount)
@@ -221,7 +224,7 @@ extension FaultDrawing {
         add(.transfer(to: first, asking: .leader(otherwise: second)), at: away + span(50, 600))
     }
 
-    /// Somebody is asked for its vote once more, with another life in between.
+    /// Delivers a duplicate vote request to a node that has restarted since the first one.
     private mutating func drawVoteAgain() {
         let (at, after) = (moment(leaving: .seconds(4)), span(30, 800))
         add(.repeats(after: after), lasts: .milliseconds(200), at: at)
@@ -231,7 +234,7 @@ extension FaultDrawing {
         if own.coin() { add(.powerCut(.follower(follower())), lasts: .milliseconds(1), at: death) }
     }
 
-    /// The leader and one follower lose each other for long, and all others hear both.
+    /// Cuts the link between the leader and one follower for a long time, while all others reach both.
     private mutating func drawPartialCut() {
         let at = moment(leaving: .seconds(12))
         let first = own.below(plan.machineCount)

@@ -1,4 +1,4 @@
-// The comparison of states: the hashing thread, and a last trial in which one replica is made to diverge.
+// Consistency checks: the hashing thread, and a final check that makes one replica diverge.
 
 import Consensus
 import NodeCore
@@ -11,13 +11,13 @@ extension Plan {
     /// quarters of the seeds run without.
     public var comparesStates: Bool { seed % 4 == 0 }
 
-    /// Short, so that many rounds meet faults.
+    /// A short interval, so that many rounds overlap with faults.
     var digestInterval: Instant.Span? { comparesStates ? .milliseconds(300) : nil }
 }
 
 extension Simulation {
-    /// How long a divergence may go undetected on a calm cluster: a round that waits for a lost member, the
-    /// interval, and another such round.
+    /// How long a divergence may go undetected in a fault-free cluster: one round that waits for a lost
+    /// member, the interval, and another such round.
     private static var detectionLimit: Int64 { 15_000_000_000 }
 
     func carryOut(_ effect: ConsistencyEffect, _ node: SimulatedNode) {
@@ -26,7 +26,7 @@ extension Simulation {
         node.inbox.append(.event(.hashed(round, hasher.finish())))
     }
 
-    /// Alters the state of the leader or of another member. False if the run has no such trial.
+    /// Corrupts the state of the leader or another member. Returns false if the run has no such check.
     func beginDivergence() -> Bool {
         guard plan.comparesStates, !progress.tried.contains(.divergence), let leader,
             leader.core?.canCompareStates == true, core.count > 1,
@@ -40,8 +40,9 @@ extension Simulation {
         return true
     }
 
-    /// V9: the replica is taken out of service and another one leads, if the others are a majority. If they
-    /// are not, the mismatch is reported. The run ends with this, since the states differ for good. Bug X2.
+    /// V9: if the other nodes are a majority, the diverged replica must go out of service and another node
+    /// must lead. Otherwise the mismatch must be reported. This ends the run, because the states differ
+    /// permanently.
     func lookDivergence(_ trial: Trial) {
         let victim = nodes[trial.leader]
         let others = core.filter { $0 != victim.index }
@@ -54,7 +55,7 @@ extension Simulation {
             isOver = isOut || victim.core?.consistency.undecided != nil
         }
         if !isOver, time - trial.at > Self.detectionLimit {
-            let outcome = isOut ? "no other node leads" : "that was not detected"
+            let outcome = isOut ? "no other node became leader" : "that was not detected"
             fail("V9", "the state of n\(victim.index + 1) diverged, and \(outcome): \(states)")
         }
     }

@@ -1,4 +1,4 @@
-// Planned faults begin and end.
+// Begins and ends planned faults.
 
 import Consensus
 import NodeCore
@@ -6,16 +6,16 @@ import Primitives
 import Replication
 import WAL
 
-/// A fault that is under way, and what it was found to befall.
+/// A fault in progress, with the nodes and links that it affects.
 struct RunningFault {
     var nodes: [Int]
     var cuts: [Int] = []
-    /// Whether a flapping partition cuts at the moment.
+    /// Whether a flapping partition is currently cutting its links.
     var isCutting = false
 }
 
 extension Simulation {
-    /// The node that leads in the latest term.
+    /// The leader of the latest term.
     var leader: SimulatedNode? {
         var found: SimulatedNode?
         var best = Term.zero
@@ -186,7 +186,7 @@ extension Simulation {
         queue.add(.flap(Int32(place)), at: time + period.nanoseconds)
     }
 
-    // MARK: - Single ones
+    // MARK: - Individual faults
 
     private func crash(_ node: SimulatedNode, _ death: Death, for span: Instant.Span) {
         guard node.isAlive || node.state == .starting else { return }
@@ -199,7 +199,7 @@ extension Simulation {
         deliver(.event(.transferLeadership(to: target.map { nodes[$0 % nodes.count].id })), to: node)
     }
 
-    /// The clock runs at another rate: what was planned by it comes sooner or later.
+    /// Changes the rate of a node's clock and reschedules its timers.
     func setRate(of node: SimulatedNode, _ millionths: Int) {
         node.clock.setRate(millionths, at: time)
         guard node.state == .running else { return }
@@ -225,18 +225,18 @@ extension Simulation {
         }
     }
 
-    /// A bit flips in a segment that others follow: in the newest one, what is bad at the end can't be told
-    /// from what was never finished.
+    /// Flips a bit in a segment other than the newest. At the end of the newest segment, damage is
+    /// indistinguishable from a torn write.
     private func rotOldSegment(of node: SimulatedNode) {
         let paths = node.disk.paths(ending: ".log").dropLast()
         guard !paths.isEmpty else { return }
         flipBit(in: node.random.pick(Array(paths)), of: node)
     }
 
-    /// A bit flips in a segment before what was last written and synced there, which tells that all before it
-    /// had been durable.
+    /// Flips a bit in a segment before its last synced write, which proves that everything before it was
+    /// durable.
     private func rotNewestSegment(of node: SimulatedNode) {
-        // Behind the header, which is checked by itself, and not in the zeros that fill sectors up.
+        // Skip the header, which has its own checksum, and the zeros that pad sectors.
         let header = 512
         guard let last = node.disk.lastSyncedWrite, last.path.hasSuffix(".log"), last.offset > header,
             let bytes = node.disk.contents(last.path), last.offset <= bytes.count
@@ -256,7 +256,7 @@ extension Simulation {
             && (!node.isNewcomer || node.core != nil)
     }
 
-    /// An older copy takes the place of what the disk holds, and the node starts from it.
+    /// Restores the disk from its older image, and restarts the node.
     private func putBack(_ node: SimulatedNode) {
         guard let copy = node.copy, mayLose(node) else { return }
         node.copy = nil
@@ -272,7 +272,7 @@ extension Simulation {
         for link in links { network.links[link].cuts += change }
     }
 
-    /// The links that a partition cuts.
+    /// Returns the links that a partition cuts.
     private func links(of partition: Partition, _ resolved: [Int]) -> [Int] {
         var cuts: [Int] = []
         for from in nodes.indices {
@@ -287,7 +287,8 @@ extension Simulation {
         func side(_ mask: UInt64, _ index: Int) -> Bool { mask >> UInt64(index) & 1 == 1 }
         switch partition {
         case .isolate(_, let sends, let hears):
-            // `sends` means that sending is cut where hearing is not, and both where it is neither.
+            // With both flags set, both directions are cut. Otherwise `sends` selects the outgoing links, or
+            // else the incoming ones.
             let isBoth = sends && hears
             return (from == node && (isBoth || sends)) || (to == node && (isBoth || !sends))
         case .halves(let mask, let oneWay):

@@ -1,4 +1,4 @@
-// The second part of a run: the faults are over for a majority, and progress is demanded.
+// The liveness phase: the faults have ended for a majority, which must make progress.
 
 import Consensus
 import NodeCore
@@ -6,35 +6,34 @@ import Primitives
 import Replication
 import Store
 
-/// How far the cluster has come since the faults were over.
+/// The cluster's progress since the faults ended.
 struct Progress {
-    /// When the faults were over, and when the last node of the core has started since.
+    /// The time when the faults ended, or when the last node of the healthy set started, if later.
     var healed: Int64 = 0
-    /// When a leader was found.
     var led: Int64?
-    /// When the clients have stopped.
+    /// The time when the clients stopped.
     var settling: Int64?
-    /// The operation with which the end is tried.
+    /// The probe operation in flight.
     var probe: Int?
-    /// How many of the operations with which the end is tried have been carried out.
+    /// The number of probe operations that have completed.
     var probed = 0
-    /// What is tried when all is well again.
+    /// The final check in progress.
     var trial: Trial?
-    /// The trouble that one machine is in.
+    /// The machine fault in progress.
     var ordeal: RunningOrdeal?
-    /// What was tried.
+    /// The final checks that have been started.
     var tried: [Trial.Kind] = []
 }
 
-/// Something that a cluster in which all is well must stand.
+/// A disturbance that a recovered cluster must tolerate.
 struct Trial {
     enum Kind { case cut, calm, transfer, ordeal, divergence }
 
     var kind: Kind
-    /// The node that must lead, and the term if it has led before.
+    /// The node that must be the leader. `term` is set if its term must not change.
     var leader: Int
     var term: Term?
-    /// When it began.
+    /// The start time.
     var at: Int64
     /// The links that are cut.
     var links: [Int] = []
@@ -43,7 +42,7 @@ struct Trial {
 extension Simulation {
     private static var lookInterval: Int64 { 20_000_000 }
 
-    /// The faults are over.
+    /// Ends the faults and begins the liveness phase.
     func heal() {
         phase = .liveness
         progress.healed = time
@@ -56,7 +55,7 @@ extension Simulation {
         rushes = []
         for index in core { connect(nodes[index]) }
         for link in network.links.indices {
-            // What is sent from now on does not wait behind what was slow.
+            // New messages must not queue behind those that were delayed.
             network.links[link].lastArrival = min(network.links[link].lastArrival, time)
             guard network.links[link].clogs > 0 else { continue }
             network.links[link].clogs = 0
@@ -69,7 +68,8 @@ extension Simulation {
         queue.add(.look, at: time + Self.lookInterval)
     }
 
-    /// Whether a node was removed and is still there: it must hear of that, and do no harm.
+    /// Decides whether a removed node keeps running. If so, it must learn of its removal and must not disrupt
+    /// the cluster.
     private func mayLookOn(_ node: SimulatedNode) -> Bool {
         changesMembers && node.isThere && !isMember(node) && node.random.coin()
     }
@@ -80,7 +80,7 @@ extension Simulation {
         heal(node)
     }
 
-    /// Nothing stands between the node and those of the core any more.
+    /// Restores the links between the node and the healthy set.
     private func connect(_ node: SimulatedNode) {
         for index in core where index != node.index {
             network.links[network.place(index, node.index)].cuts = 0
@@ -88,7 +88,7 @@ extension Simulation {
         }
     }
 
-    /// A node has joined after the faults were over.
+    /// Adds a node that joined after the faults ended to the healthy set.
     func include(_ node: SimulatedNode) {
         core.append(node.index)
         core.sort()
@@ -107,7 +107,7 @@ extension Simulation {
         }
     }
 
-    /// Whatever was wrong with the machine is over.
+    /// Clears all faults of the machine.
     private func calm(_ node: SimulatedNode) {
         node.disk.capacity = .max
         node.disk.cancelInjections()
@@ -122,9 +122,9 @@ extension Simulation {
         (node.loopStallsUntil, node.diskStallsUntil) = (0, 0)
     }
 
-    /// A node that is not healed is cut off from all others for good, or its power is.
+    /// Permanently isolates a node that is not healed, and may also cut its power.
     private func retire(_ node: SimulatedNode) {
-        // Who has not come yet may still do so.
+        // A node that has not joined yet may still do so.
         guard !node.isNewcomer || node.life > 0 else { return }
         node.isRetired = true
         for other in nodes.indices where other != node.index {
@@ -134,7 +134,7 @@ extension Simulation {
         if node.random.coin() { die(node, .power) }
     }
 
-    /// What a slow disk has under way comes to an end at once.
+    /// Immediately completes the operations in flight on a slow disk.
     private func hurry(_ node: SimulatedNode) {
         let (index, life) = (Int32(node.index), Int32(node.life))
         switch node.log?.state {
@@ -149,27 +149,28 @@ extension Simulation {
         }
     }
 
-    /// Those that were planned to be healed, as far as they can be.
+    /// Chooses the healthy set: the planned nodes that are still available, plus any needed for a quorum.
     private func chooseCore() {
         core = plan.core.filter { nodes[$0].isThere && isMember(nodes[$0]) }
         while let other = missingFromCore() { core.append(other.index) }
         core.sort()
     }
 
-    /// Who must come into the core, so that a majority in it has its vote; nil if nobody.
+    /// Returns a node to add to the healthy set so that it has a quorum that can vote, or nil if none is
+    /// needed or available.
     private func missingFromCore() -> SimulatedNode? {
         guard !isQuorum(core.filter { !nodes[$0].lacksVote }) else { return nil }
         let others = nodes.filter {
             !core.contains($0.index) && $0.isThere && !$0.lacksVote && isMember($0)
         }
-        // Who has joined is waited for until it has its vote.
+        // With membership changes, wait for a joining node to get its vote.
         if others.isEmpty, !changesMembers {
-            fail("engine", "more nodes are lost than a minority: \(states)")
+            fail("engine", "more than a minority of the nodes is lost: \(states)")
         }
         return others.first { isVoter($0.index) } ?? others.first
     }
 
-    /// A node of the core turns out to be lost.
+    /// Removes a permanently lost node from the healthy set.
     func leaveCore(_ node: SimulatedNode) {
         guard core.contains(node.index) else { return }
         core.removeAll { $0 == node.index }
@@ -177,7 +178,7 @@ extension Simulation {
         strengthenCore()
     }
 
-    /// Heals others in the place of those that are lost, or without a vote.
+    /// Heals more nodes to replace those that are lost or cannot vote.
     func strengthenCore() {
         while let other = missingFromCore() {
             core.append(other.index)
@@ -188,9 +189,8 @@ extension Simulation {
         }
     }
 
-    /// Looks how far the cluster has come.
     func look() {
-        // A change of the members may need others than those that were enough when the faults ended.
+        // After a membership change, a quorum may need other nodes than when the faults ended.
         if changesMembers {
             core.removeAll { !isMember(nodes[$0]) }
             strengthenCore()
@@ -198,14 +198,14 @@ extension Simulation {
         if isCoreUp { findLeader() } else { progress.healed = time }
         if let settling = progress.settling { lookSettled(since: settling) }
         if time - Int64(plan.safety.nanoseconds) > 300_000_000_000 {
-            fail("V1", "nothing has come to an end five minutes after the faults: \(states)")
+            fail("V1", "the run has not finished five minutes after the faults ended: \(states)")
         }
         if !isOver { queue.add(.look, at: time + Self.lookInterval) }
     }
 
     private var isCoreUp: Bool { core.allSatisfy { nodes[$0].state == .running } }
 
-    /// One line of all nodes' states, for people.
+    /// A one-line description of all nodes' states.
     var states: String {
         nodes.map { node in "n\(node.index + 1) \(node.state) \(node.core.map { "\($0.replica.raft)" } ?? "")"
         }
@@ -225,21 +225,21 @@ extension Simulation {
                 fail("V1", "no \(isLed ? "ready " : "")leader within ten election timeouts: \(states)")
             }
         } else if progress.settling == nil, let led = progress.led, time - led > 2_000_000_000 {
-            // The clients have gone on for a while. Now they stop.
+            // The clients have run against the recovered cluster for a while, so stop them.
             phase = .settling
             emit(.phase(.settling))
             progress.settling = time
         }
     }
 
-    /// The clients have stopped: what is open comes to an end, then some last operations are tried.
+    /// Waits for pending operations after the clients have stopped, and then runs the probes and final
+    /// checks.
     private func lookSettled(since settling: Int64) {
-        // A part of a snapshot that was lost before the faults were over is waited for as long as 30 s; and
-        // what a node does for clients that are gone may keep the only place of a small limit for a minute
-        // (std seed 0x5fa1e49f2e81 of other sources).
+        // A snapshot chunk lost before the faults ended takes 30 s to time out. A node's cleanup for a
+        // disconnected client can also occupy the only slot of a small limit for a minute.
         let limit = settling + 65_000_000_000
         guard clients.allSatisfy({ $0.waitsFor == nil }) else {
-            if time > limit { fail("V2", "operations are not answered: \(openOperations)") }
+            if time > limit { fail("V2", "operations have not completed: \(openOperations)") }
             return
         }
         guard probe(until: limit) else { return }
@@ -256,8 +256,8 @@ extension Simulation {
         clients.compactMap(\.waitsFor).map { "\(operations[Int($0)])" }.joined(separator: "; ")
     }
 
-    /// Carries out a write and a read through every node of the core, one after the other. True when all have
-    /// been carried out.
+    /// Sends a write and a read through each node of the healthy set, one at a time. Returns true when all
+    /// have completed.
     private func probe(until limit: Int64) -> Bool {
         if let number = progress.probe {
             switch operations[number].outcome {
@@ -267,7 +267,7 @@ extension Simulation {
                 guard time > limit else { break }
                 fail(
                     "V2",
-                    "after the faults n\(operations[number].node + 1) could not carry out "
+                    "after the faults ended, n\(operations[number].node + 1) could not complete "
                         + "\(operations[number].action): \(reason); \(states)")
             }
             progress.probe = nil
@@ -285,7 +285,7 @@ extension Simulation {
         return false
     }
 
-    /// Why the end is not reached; nil if it is.
+    /// Returns the reason why the cluster has not converged, or nil if it has.
     private func whyNotSettled() -> String? {
         guard let leader, let raft = leader.core?.replica.raft else { return "there is no leader" }
         let first = nodes[core[0]].core?.replica.keyspace
@@ -298,13 +298,13 @@ extension Simulation {
             }
             if let reason = whyNotIdle(node, index) { return reason }
         }
-        if newcomers.contains(where: \.isAsking) { return "a node asks to be admitted" }
-        // Who knows nobody of those who are left can't hear of it.
+        if newcomers.contains(where: \.isAsking) { return "a join request is pending" }
+        // A removed node that knows none of the remaining members cannot learn of its removal.
         for index in onlookers where nodes[index].isCampaigning(among: core) {
-            return "n\(index + 1) was removed, and asks for votes"
+            return "n\(index + 1) was removed, but is still campaigning"
         }
         for index in core where nodes[index].core?.replica.keyspace.digest != first?.digest {
-            fail("I19", "n\(index + 1) and n\(core[0] + 1) differ after the same entries: \(states)")
+            fail("I19", "n\(index + 1) and n\(core[0] + 1) differ after applying the same entries: \(states)")
         }
         return nil
     }
@@ -312,10 +312,12 @@ extension Simulation {
     private func whyNotIdle(_ node: Node, _ index: Int) -> String? {
         let name = "n\(index + 1)"
         for link in node.links where core.contains(Int(link.id.rawValue) - 1) && link.outbox.count > 64 {
-            return "\(name) keeps \(link.outbox.count) messages for n\(link.id)"
+            return "\(name) has \(link.outbox.count) messages queued for n\(link.id)"
         }
-        if nodes[index].inbox.count > 64 { return "\(name) does not get to its mail" }
-        if !nodes[index].open.isEmpty { return "\(name) keeps \(nodes[index].open.count) clients waiting" }
+        if nodes[index].inbox.count > 64 { return "\(name) is not draining its inbox" }
+        if !nodes[index].open.isEmpty {
+            return "\(name) has \(nodes[index].open.count) client requests pending"
+        }
         return nil
     }
 }

@@ -1,5 +1,5 @@
-// Machines that join a running cluster as `parley serve --join` does it: the cluster gives the node a number,
-// a backup brings what it holds, and then the node starts like any other.
+// Machines that join a running cluster, as with `parley serve --join`: the cluster assigns a node id, the
+// node fetches a backup of the state, and then it starts like any other.
 
 import Consensus
 import NodeCore
@@ -8,33 +8,32 @@ import Replication
 import Store
 import WAL
 
-/// A machine that wants to join.
+/// A machine that is trying to join.
 struct Newcomer {
     let name: String
     let part: MemberPart
-    /// The member that goes for it.
+    /// The member that it replaces.
     var replaces: String?
-    /// Whom it asks next.
+    /// The node that receives its next request.
     var asks: Int
-    /// Refusals are remembered with their key, so each try has one of its own.
+    /// Rejections are stored under their idempotency key, so each attempt uses a new key.
     var tries = 1
-    /// Whether it has asked, so that it may have been admitted.
+    /// Whether it has sent a request, and so may have been admitted.
     var hasAsked = false
-    /// Whether it waits for the answer.
     var isAsking = false
 }
 
-/// What a newcomer fetches before its first start.
+/// A joining node's download of a backup before its first start.
 struct Fetching {
     let source: Int
     let life: Int
-    /// The backup must hold everything up to there.
+    /// The backup must include all entries up to this index.
     let wanted: LogIndex
-    /// Until when it is waited for.
+    /// The deadline.
     let until: Int64
 }
 
-/// What the backup holds that a newcomer has fetched.
+/// The contents of the backup that a joining node has fetched.
 struct FetchedBackup {
     let keyspace: Keyspace
     let members: Configuration
@@ -43,21 +42,21 @@ struct FetchedBackup {
 }
 
 extension Simulation {
-    /// The first newcomer asks as this client, the next one as the one before.
+    /// The client number of the first joining node. Later ones count down from it.
     private static var firstNewcomer: Int { -1_000 }
 
-    /// A machine comes that was never there, if there is one left.
+    /// Makes a new machine join, if the plan has one left.
     func join(asLearner: Bool, replacing old: String?, asking node: Int) {
         guard newcomers.count < plan.newcomers else { return }
         let number = newcomers.count + 1
-        // A machine that takes the place of another often has its name, too.
+        // A replacement often reuses the name of the machine that it replaces.
         let name = old.flatMap { number % 2 == 0 ? $0 : nil } ?? "m\(number)"
         newcomers.append(
             Newcomer(name: name, part: asLearner ? .learner : .voter, replaces: old, asks: node))
         askToJoin(number - 1)
     }
 
-    /// A machine is lost for good that had joined: another one takes its place.
+    /// Replaces a machine that had joined and is permanently lost.
     func replace(_ node: SimulatedNode) {
         node.isLost = true
         if phase != .safety { leaveCore(node) }
@@ -65,7 +64,7 @@ extension Simulation {
         join(asLearner: false, replacing: name, asking: node.index + 1)
     }
 
-    /// A newcomer asks to be admitted.
+    /// Sends a joining node's admission request.
     func askToJoin(_ place: Int) {
         guard phase != .settling else { return }
         let newcomer = newcomers[place]
@@ -88,7 +87,7 @@ extension Simulation {
             givesUp: .seconds(5))
     }
 
-    /// Whether a client is a newcomer, which has been told whether it is admitted.
+    /// Handles the response if `client` is a joining node. Returns whether it is.
     func hearsAdmission(_ client: Int, _ outcome: ClientOutcome) -> Bool {
         guard client <= Self.firstNewcomer else { return false }
         let place = Self.firstNewcomer - client
@@ -104,20 +103,21 @@ extension Simulation {
         }
         if case .refused(let refusal)? = told {
             newcomers[place].tries += 1
-            // Who was to go for it is gone.
+            // The member to be replaced has already left.
             if case .coordination(.member(.notFound)) = refusal { newcomers[place].replaces = nil }
-            // Somebody else came under this name.
+            // Another node has joined under this name.
             if case .coordination(.member(.exists)) = refusal { return true }
         }
         queue.add(.joins(Int32(place)), at: time + 300_000_000)
         return true
     }
 
-    /// The cluster has given a newcomer its number.
+    /// Starts a joining node once the cluster has assigned its id.
     private func begin(_ member: ClusterMember, of newcomer: Newcomer) {
         let place = Int(member.id.rawValue) - 1
         guard nodes.indices.contains(place) else {
-            return fail("engine", "\(newcomer.name) has number \(member.id), and there are \(nodes.count)")
+            return fail(
+                "engine", "\(newcomer.name) has id \(member.id), but there are only \(nodes.count) machines")
         }
         let node = nodes[place]
         guard node.life == 0 else { return }
@@ -128,10 +128,10 @@ extension Simulation {
         start(node)
     }
 
-    // MARK: What the cluster holds
+    // MARK: Fetching the cluster's state
 
-    /// Whether a process may read its folder: that of a newcomer is empty until it has what the cluster
-    /// holds.
+    /// Returns whether the process can start from its data directory. That of a joining node is empty until
+    /// it has fetched a backup.
     func hasState(_ node: SimulatedNode) throws(RestoreError) -> Bool {
         guard node.isNewcomer else { return true }
         if let backup = node.backup {
@@ -151,7 +151,7 @@ extension Simulation {
         return false
     }
 
-    /// Has a member write a backup, waits for it, and brings it to the newcomer.
+    /// Asks a member to write a backup, waits for it, and copies it to the joining node.
     func fetchBackup(for node: SimulatedNode) {
         func again(after span: Instant.Span) {
             queue.add(
@@ -174,7 +174,7 @@ extension Simulation {
         node.fetching = nil
         let folder = source.settings.dataDirectory + "/checkpoints"
         let store = CheckpointStore(disk: source.disk.fork(), directory: folder)
-        // A damaged one is noticed, and another one asked for.
+        // A damaged backup is detected, and another one is requested.
         if let (keyspace, header) = try? store.load(position, limits: source.settings.storeLimits),
             let members = try? Configuration(decoding: header.configuration)
         {
@@ -183,7 +183,7 @@ extension Simulation {
         again(after: node.random.magnitude(.milliseconds(1), .seconds(2)))
     }
 
-    /// A member that is reached, and knows that the newcomer was admitted.
+    /// Chooses a reachable member that knows that the joining node was admitted.
     private func chooseSource(for node: SimulatedNode) -> Fetching? {
         let sources = nodes.filter { other in
             other.state == .running && !other.isRemoved && isOpen(node, other)

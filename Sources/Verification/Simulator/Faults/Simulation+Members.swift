@@ -1,4 +1,4 @@
-// The operator of a simulated cluster says who is to belong to it; the leader carries that out.
+// The simulated operator requests membership changes, and the leader applies them.
 
 import Consensus
 import NodeCore
@@ -8,10 +8,10 @@ import Store
 import Wire
 
 extension Simulation {
-    /// Whether machines come and go in this run.
+    /// Whether this run has membership changes.
     var changesMembers: Bool { plan.newcomers > 0 }
 
-    /// The node that has applied most; one without a process counts as it was.
+    /// The node with the highest applied index. A node that is down counts with its last state.
     var newest: SimulatedNode? {
         var (found, best): (SimulatedNode?, LogIndex?) = (nil, nil)
         for node in nodes {
@@ -23,7 +23,7 @@ extension Simulation {
         return found
     }
 
-    /// Those who are to belong to the cluster, as far as that is committed.
+    /// The committed member list.
     var agreed: ClusterMembers? {
         guard let list = newest?.look({ $0.replica.keyspace.memberList }), list.version > 0 else {
             return nil
@@ -31,12 +31,12 @@ extension Simulation {
         return list
     }
 
-    /// Says what the operator wishes, unless that would endanger the cluster.
+    /// Requests a planned membership change, unless it would endanger the cluster.
     func wish(_ place: Int) {
         guard phase == .safety else { return }
         let planned = plan.members[place]
         guard let agreed else {
-            // They are written down first, as the first leader does it in production.
+            // Record the initial members first, as the first leader does in production.
             let founders = nodes.prefix(plan.nodeCount).map {
                 ClusterMember(id: $0.id, name: "n\($0.id)", url: $0.url)
             }
@@ -66,7 +66,7 @@ extension Simulation {
         }
     }
 
-    /// The leader first, then those that are down, then the others.
+    /// Orders the members: the leader, then those that are down, then the rest.
     private func order(_ members: [ClusterMember]) -> [ClusterMember] {
         let leader = leader?.id
         return members.filter { $0.id == leader } + members.filter { $0.id != leader && !isUp($0.id) }
@@ -79,8 +79,8 @@ extension Simulation {
         if isSafe(change, after: agreed) { ask(change, at: node) }
     }
 
-    /// Whether enough of those who would decide are there, as a node of production demands it, and whether
-    /// fewer than half of them may lose what they promised.
+    /// Returns whether a majority of the new voters is up, as production nodes require, and fewer than half
+    /// of them may lose acknowledged data.
     func isSafe(_ change: ChangeMembers, after agreed: ClusterMembers) -> Bool {
         var list = agreed
         guard (try? change.change(&list)) != nil else { return false }
@@ -96,7 +96,8 @@ extension Simulation {
             arrives: .milliseconds(1), givesUp: .seconds(5))
     }
 
-    /// Where clients come who look for a machine that has not come yet, or is gone: they are told of another.
+    /// Returns the node that clients reach at this index: another one if the machine has not joined yet or is
+    /// gone.
     func address(of place: Int) -> Int {
         let place = place % nodes.count
         guard changesMembers, !nodes[place].isThere else { return place }
@@ -104,7 +105,8 @@ extension Simulation {
         return others.isEmpty ? place : others[place % others.count].index
     }
 
-    /// A process of another cluster answers where a member was: it leads there, in a later term.
+    /// Injects a response from another cluster's process at a member's address. That process is a leader with
+    /// a later term.
     private func callFromOutside(in name: String, _ agreed: ClusterMembers, at place: Int) {
         let node = nodes[address(of: place)]
         guard let peer = agreed.member(named: name)?.id, peer != node.id, node.state == .running,
@@ -119,9 +121,10 @@ extension Simulation {
         deliver(.event(.peerAnswered(peer, batch: 0, envelope)), to: node)
     }
 
-    // MARK: - Who decides
+    // MARK: - Quorums
 
-    /// Whether these nodes can decide, by what is committed and by all that may still be.
+    /// Returns whether these nodes are a quorum of the committed configuration and of every configuration
+    /// that may still commit.
     func isQuorum(_ places: [Int]) -> Bool {
         guard changesMembers, let newest, let last = newest.look({ $0.replica.keyspace.appliedIndex }) else {
             return places.count > nodes.count / 2
@@ -138,23 +141,23 @@ extension Simulation {
             }
     }
 
-    /// Whether a node decides, as the leader sees it.
+    /// Returns whether a node is a voter in the leader's configuration.
     func isVoter(_ place: Int) -> Bool {
         leader?.core?.replica.raft.configuration.voters.contains(nodes[place].id) ?? true
     }
 
-    /// Whether a node belongs to the cluster, or may be needed until it does not any more.
+    /// Returns whether a node is a member, including one whose removal is still in progress.
     func isMember(_ node: SimulatedNode) -> Bool {
         guard changesMembers, agreed != nil else { return true }
         return newest?.look { core in core.replica.members.contains { $0.id == node.id } } ?? true
     }
 
-    /// What there is still to do about the members although nothing is in the way; nil if that is nothing.
+    /// Describes a membership change that is unfinished although nothing blocks it; nil if there is none.
     var openChange: String? {
         guard changesMembers, agreed != nil, let leader, let own = leader.core else { return nil }
         switch own.memberStep(at: leader.clock.now(time)) {
         case .done: return nil
-        case .become, .handOver: return "the members change"
+        case .become, .handOver: return "a membership change is in progress"
         case .wait(let missing):
             let wanted = own.replica.keyspace.memberList.staying.filter { $0.part == .voter }.map(\.id)
             let present = own.replica.raft.configuration.voters
@@ -165,17 +168,17 @@ extension Simulation {
             guard wanted.allSatisfy({ present.contains($0) || isSound($0) }),
                 Quorum(voters: wanted, outgoing: present).isReached(by: isSound)
             else { return nil }
-            return "\(wanted) are to decide, and the leader waits for \(missing) without need"
+            return "the voters should become \(wanted), but the leader needlessly waits for \(missing)"
         }
     }
 }
 
 extension SimulatedNode {
-    /// Where the others reach it.
+    /// The URL at which peers reach the node.
     var url: String { "http://n\(id):1" }
-    /// Whether it was told that it belongs to the cluster no more.
+    /// Whether the node was notified of its removal.
     var isRemoved: Bool { look { $0.isRemoved } ?? false }
-    /// Whether it asks one of these for its vote.
+    /// Returns whether the node is requesting a vote from any of these nodes.
     func isCampaigning(among places: [Int]) -> Bool {
         guard isAlive else { return false }
         return look { core in
@@ -184,6 +187,6 @@ extension SimulatedNode {
                 && places.contains { raft.configuration.isVoter(NodeID(UInt64($0) + 1)) }
         } ?? false
     }
-    /// Whether there is such a machine at this time.
+    /// Whether the machine has joined and is not permanently lost.
     var isThere: Bool { (!isNewcomer || life > 0) && !isLost }
 }

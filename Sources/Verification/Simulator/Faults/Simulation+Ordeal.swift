@@ -1,44 +1,44 @@
-// One machine's trouble is nobody else's (V8): at the end of a run, when all is well, one machine gets into
-// trouble while clients write through the others.
+// V8: a fault on one machine must not affect the others. After the cluster has recovered, one machine gets a
+// fault while clients write through the others.
 
 import Primitives
 import Store
 
-/// What befalls one machine of a cluster that is whole.
+/// A fault on one machine of an otherwise healthy cluster.
 public struct Ordeal: Sendable, Equatable, CustomStringConvertible {
-    /// The troubles that there are.
+    /// The kinds of machine faults.
     public enum Trouble: String, CaseIterable, Sendable {
-        /// Its power fails, and nobody is told.
+        /// The machine loses power, without closing its connections.
         case vanishes
-        /// Its process stands still.
+        /// The process is paused.
         case freezes
-        /// Its disk has no room.
+        /// The disk is full.
         case fullDisk
-        /// Its disk does not answer.
+        /// The disk does not respond.
         case hangingDisk
-        /// Its line carries less than is written.
+        /// The machine's bandwidth is below the write rate.
         case thinLine
-        /// It has no memory for more: as leader it refuses what needs room, and nothing else.
+        /// The machine is out of memory. As leader it must reject only the writes that need more.
         case noMemory
     }
 
-    /// What it is.
+    /// The kind of fault.
     public var trouble: Trouble
-    /// Whether it befalls the leader, or a follower.
+    /// Whether the fault hits the leader rather than a follower.
     public var befallsLeader: Bool
 
-    /// A few words.
+    /// A short description.
     public var description: String { "\(trouble) for \(befallsLeader ? "the leader" : "a follower")" }
 }
 
-/// An ordeal under way.
+/// A machine fault in progress.
 struct RunningOrdeal {
     struct Writer {
         let node: Int
-        /// The operation that it waits for.
+        /// The operation in flight.
         var operation: Int?
         var askedAt: Int64
-        /// When it last had the answer that it should have.
+        /// The time of the last expected response.
         var servedAt: Int64
         var count = 0
     }
@@ -53,10 +53,10 @@ extension Simulation {
     private static var ordealLasts: Int64 { 4_000_000_000 }
     private static var longestGap: Int64 { 2_000_000_000 }
     private static var writePause: Int64 { 40_000_000 }
-    /// The number of the first writer among the clients.
+    /// The client number of the first writer.
     private static var firstWriter: Int { 1_000 }
 
-    /// Nothing happens if the cluster can't do without that machine.
+    /// Begins a machine fault, unless the other nodes have no quorum.
     func begin(_ ordeal: Ordeal) {
         guard let leader, let victim = core.first(where: { ($0 == leader.index) == ordeal.befallsLeader })
         else { return }
@@ -76,12 +76,12 @@ extension Simulation {
         case .fullDisk: node.disk.capacity = node.disk.usedBytes
         case .hangingDisk: node.diskStallsUntil = time + Self.ordealLasts
         case .thinLine: network.limitLine(of: victim, to: 125_000)
-        // Not even for what deletions will free.
+        // Negative, so that deletions cannot free enough memory either.
         case .noMemory: limitMemory(of: node, toMore: -1 << 30)
         }
     }
 
-    /// Lets the writers go on, and judges what they were told.
+    /// Checks the writers' responses and sends their next writes.
     func look(at running: RunningOrdeal) {
         var running = running
         let isOver = time - running.began >= Self.ordealLasts
@@ -125,12 +125,12 @@ extension Simulation {
         guard case .written? = operation.outcome else { return false }
         let passesVictim = running.ordeal.befallsLeader || operation.node == running.victim
         if running.ordeal.trouble == .noMemory, passesVictim, case .write(.put, _) = operation.action {
-            fail("V8", "n\(running.victim + 1) has no memory, and took operation \(operation.number)")
+            fail("V8", "n\(running.victim + 1) is out of memory, but accepted operation \(operation.number)")
         }
         return true
     }
 
-    /// The trouble is over: all that was demanded after the faults is demanded again.
+    /// Ends the machine fault and repeats the liveness checks.
     private func end(_ running: RunningOrdeal) {
         progress.ordeal = nil
         if !core.contains(running.victim) { include(nodes[running.victim]) }

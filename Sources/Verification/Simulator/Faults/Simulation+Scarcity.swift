@@ -1,4 +1,4 @@
-// Machines with little memory, and with each other's disks.
+// Faults that limit a machine's memory or swap two machines' disks.
 
 import NodeCore
 import Primitives
@@ -6,29 +6,29 @@ import Replication
 import Store
 
 extension Simulation {
-    /// A machine has memory for so many bytes beyond its present state; nil: for any number.
+    /// Limits a machine's memory to its current state plus `bytes`; nil removes the limit.
     func limitMemory(of node: SimulatedNode, toMore bytes: Int?) {
         guard bytes != nil || node.memory != nil else { return }
         node.memory = bytes.map { node.stateBytes + $0 }
         node.looksAtMemoryAt = time
     }
 
-    /// Tells the node what room it has, ten times a second as in production.
+    /// Reports the free memory to the node, ten times per second as in production.
     func lookAtMemory(of node: SimulatedNode, _ own: Instant, _ wall: WallTime) {
         let room = node.memory.map { max(0, $0 - node.stateBytes) }
         node.core?.allowWrites(bytes: room ?? .max, at: own, wall: wall)
         node.looksAtMemoryAt = room == nil ? .max : time + 100_000_000
     }
 
-    /// A machine that is down is started with the disk of another one. It would vote a second time with it,
-    /// and has to refuse (I63).
+    /// Tries to start a stopped node with another node's disk. The start must fail, because the node could
+    /// otherwise vote twice (I63).
     func start(_ node: SimulatedNode, withDiskOf other: SimulatedNode) {
         guard node !== other, other.hasBegun, !other.isInjured else { return }
         let disk = SimulatedDisk(seed: 0)
         disk.restore(other.disk.snapshot())
         do throws(RestoreError) {
             _ = try restore(node.settings, disk: disk, seed: 0, now: node.clock.now(time))
-            fail("I63", "n\(node.index + 1) starts with the disk of n\(other.index + 1)")
+            fail("I63", "n\(node.index + 1) started with the disk of n\(other.index + 1)")
         } catch {
             statistics.refusals += 1
         }
@@ -36,7 +36,7 @@ extension Simulation {
 }
 
 extension SimulatedNode {
-    /// About what its store holds.
+    /// The approximate size of the node's store.
     fileprivate var stateBytes: Int {
         core?.replica.keyspace.stateBytes ?? 0
     }

@@ -1,4 +1,4 @@
-// The very end of a run: the cluster is whole and quiet, and one thing is done to it that it must stand.
+// The last part of a run: the healthy, idle cluster must tolerate one disturbance at a time.
 
 import Consensus
 import NodeCore
@@ -6,7 +6,7 @@ import Primitives
 import Replication
 
 extension Simulation {
-    /// Begins with what is still to be tried. False if nothing is.
+    /// Begins the next final check. Returns false if none is left.
     func beginTrial() -> Bool {
         if plan.ordeal != nil, !progress.tried.contains(.ordeal) {
             begin(Trial(kind: .ordeal, leader: leader?.index ?? 0, at: time))
@@ -14,7 +14,7 @@ extension Simulation {
         }
         if plan.endsWithCut, !progress.tried.contains(.cut), beginCut() { return true }
         guard plan.endsWithTransfer, !progress.tried.contains(.transfer) else { return false }
-        // Nodes may still wait for answers that were lost with the last faults.
+        // Nodes may still be waiting for responses that the last faults lost.
         guard progress.tried.contains(.calm) else {
             begin(Trial(kind: .calm, leader: leader?.index ?? 0, at: time))
             return true
@@ -22,7 +22,7 @@ extension Simulation {
         return beginTransfer()
     }
 
-    /// Looks how a trial goes.
+    /// Checks the progress of a final check.
     func look(at trial: Trial) {
         switch trial.kind {
         case .calm, .ordeal:
@@ -40,9 +40,9 @@ extension Simulation {
         if !progress.tried.contains(trial.kind) { progress.tried.append(trial.kind) }
     }
 
-    // MARK: - A transfer
+    // MARK: - Leadership transfer
 
-    /// Asks the leader to hand over to another node, which is as far as itself: that must succeed.
+    /// Asks the leader to transfer leadership to an up-to-date node, which must succeed.
     private func beginTransfer() -> Bool {
         progress.tried.append(.transfer)
         guard let leader else { return false }
@@ -56,14 +56,14 @@ extension Simulation {
     private func lookTransfer(_ trial: Trial) {
         if leader?.index == trial.leader { return progress.trial = nil }
         if time - trial.at > 2 * plan.knobs.raft.electionTimeout.upperBound.nanoseconds {
-            fail("V1", "n\(trial.leader + 1) does not lead although it was to: \(states)")
+            fail("V1", "n\(trial.leader + 1) did not become leader after a transfer to it: \(states)")
         }
     }
 
-    // MARK: - A link
+    // MARK: - Link cut
 
-    /// Cuts the link between the leader and one other node, in one direction or both. The leader still hears
-    /// a quorum, and the others hear the leader: nothing may change (V4).
+    /// Cuts the link between the leader and one other node, in one or both directions. The leader still
+    /// reaches a quorum, so neither the leader nor the term may change (V4).
     private func beginCut() -> Bool {
         progress.tried.append(.cut)
         guard let leader, let term = leader.core?.replica.raft.term else { return false }
@@ -86,7 +86,7 @@ extension Simulation {
     private func lookCut(_ trial: Trial) {
         guard let now = leader, now.index == trial.leader, now.core?.replica.raft.term == trial.term else {
             return fail(
-                "V4", "n\(trial.leader + 1) led, one link was cut, and now it leads no more: \(states)")
+                "V4", "n\(trial.leader + 1) lost its leadership after one link was cut: \(states)")
         }
         let patience = plan.knobs.raft.electionTimeout.upperBound.nanoseconds * 5 / 2
         guard time - trial.at > patience else { return }

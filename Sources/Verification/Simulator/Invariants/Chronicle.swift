@@ -1,5 +1,5 @@
-// The memory of an observer that sees everything: what each node has in memory and on disk, which entries
-// exist, what is committed, and what the store must therefore be. It says what has happened as facts.
+// The state of an omniscient observer: each node's memory and disk, all entries, the committed log and the
+// resulting store. Changes are published as events.
 
 import Consensus
 import NodeCore
@@ -8,32 +8,32 @@ import Replication
 import Store
 import WAL
 
-/// What is known of a simulated cluster, and who wants to hear of it.
+/// The observed state of a simulated cluster, and the listeners for its events.
 final class Chronicle {
     /// The nodes, by index.
     let nodes: [NodeGhost]
-    /// Every entry that was ever made.
+    /// Every entry ever created.
     private(set) var book = EntryBook()
-    /// Every entry that was ever committed, from index 1 on.
+    /// Every entry ever committed, starting at index 1.
     private(set) var ledger = LogGhost()
-    /// What the store must be.
+    /// The expected state of the store.
     private(set) var store: StoreGhost
-    /// Where each request stands in the ledger.
+    /// The index at which each request was committed.
     private(set) var requests: [RequestID: LogIndex] = [:]
-    /// The members that the cluster was founded with, and the committed changes.
+    /// The initial configuration and all committed membership changes.
     private(set) var configurations: [PlacedConfiguration] = []
-    /// Who was elected in which term, and what its log was up to then.
+    /// The node elected in each term.
     private(set) var leaders: [Term: Int] = [:]
-    /// True time, which no node knows.
+    /// The true time, which no node can see.
     var time = Instant.zero
-    /// The number of the step.
+    /// The current step number.
     var step: UInt64 = 0
-    /// What can be asked of the nodes themselves.
+    /// Direct access to the nodes' state.
     weak var source: (any NodeSource)?
 
     private var listeners: [[any FactListener]]
 
-    /// Knows of nothing but nodes that have never run.
+    /// Creates the observations for `count` nodes that have never run.
     init(count: Int, limits: Store.Limits = Store.Limits(), listeners: [any FactListener]) {
         nodes = (0..<count).map { NodeGhost(index: $0) }
         store = StoreGhost(limits: limits)
@@ -45,13 +45,13 @@ final class Chronicle {
         }
     }
 
-    /// The node with a number; nil for a number that none has.
+    /// Returns the node with this id, if any.
     func node(_ id: NodeID) -> NodeGhost? {
         let place = Int(id.rawValue) - 1
         return place >= 0 && place < nodes.count ? nodes[place] : nil
     }
 
-    /// Tells a fact.
+    /// Sends an event to the listeners for its kind.
     func tell(_ kind: FactKinds, _ fact: @autoclosure () -> Fact) throws(Violation) {
         let interested = listeners[kind.rawValue.trailingZeroBitCount]
         guard !interested.isEmpty else { return }
@@ -65,67 +65,67 @@ final class Chronicle {
         return book.find(LogPosition(index: index, term: term))
     }
 
-    /// The members as of the committed entry at an index; nil if no node has told of any.
+    /// Returns the committed configuration as of `index`, or nil if none is known.
     func members(at index: LogIndex) -> Configuration? {
         configurations.last { $0.index <= index }?.configuration
     }
 
-    /// The whole state that the store must have at an index; nil if that is too long ago.
+    /// Returns the expected keyspace at `index`, or nil if that index is too old.
     func keyspace(at index: LogIndex) -> Keyspace? { store.keyspace(at: index, entry: committed) }
 
-    /// The digest that the store must have at an index; nil if that is too long ago.
+    /// Returns the expected digest at `index`, or nil if that index is too old.
     func digest(at index: LogIndex) -> UInt64? { store.digest(at: index, entry: committed) }
 }
 
-/// What is too costly to be kept of a node, and is asked of it when needed.
+/// Fetches node state on demand that is too expensive to track continuously.
 protocol NodeSource: AnyObject {
-    /// The node's state; nil if it has never run.
+    /// Returns the node's keyspace, or nil if it has never run.
     func keyspace(of node: Int) -> Keyspace?
-    /// What the node knows of its peers, if it leads.
+    /// Returns the node's view of its peers, if it is the leader.
     func peers(of node: Int) -> [PeerView]
-    /// Since when the node leads, by its own clock; nil if it does not.
+    /// Returns when the node became leader, by its own clock, or nil if it is not the leader.
     func leadingSince(of node: Int) -> Instant?
-    /// The members as the node sees them; nil if it has never run.
+    /// Returns the node's current configuration, or nil if it has never run.
     func configuration(of node: Int) -> Configuration?
-    /// How much waits in the node.
+    /// Returns the sizes of the node's queues.
     func queues(of node: Int) -> QueueSizes
-    /// The timers that the node measures; nil if it has never run.
+    /// Returns the node's timers, or nil if it has never run.
     func timers(of node: Int) -> TimerQueue?
-    /// The node's disk, and how it is read.
+    /// Returns the node's disk and its restore settings.
     func machine(of node: Int) -> (disk: SimulatedDisk, settings: RestoreSettings)?
 }
 
-/// How much waits in a node.
+/// The sizes of a node's queues.
 struct QueueSizes: Sendable {
-    /// The most messages that wait for one peer.
+    /// The length of the longest peer outbox.
     var outbox = 0
-    /// Reads that wait in consensus.
+    /// The number of reads pending in Raft.
     var openReads = 0
-    /// The most appends under way to one peer.
+    /// The largest number of appends in flight to one peer.
     var appendsInFlight = 0
     var openFiles = 0
-    /// The limits that it runs with.
+    /// The node's configured limits.
     var options = Raft.Options(id: NodeID(1))
 }
 
-// MARK: - A turn
+// MARK: - Turns
 
 extension Chronicle {
-    /// A node's turn is over, and this is its state now.
+    /// Records a node's state at the end of a turn.
     func enters(_ node: NodeGhost, _ state: NodeState) {
         node.before = node.now
         node.now = state
         if !state.abstains { node.lost = nil }
     }
 
-    /// The node asks to persist something in the turn that is over.
+    /// Records a persist that the node requested in its last turn.
     func persists(_ node: NodeGhost, _ persist: Persist) throws(Violation) {
         var change = LogChange()
         var pending = PendingPersist(sequence: persist.sequence, hardState: persist.hardState)
         if let position = persist.resetTo {
             change.resetTo = position
             pending.resetTo = position
-            // What nobody has committed has no checksum; the promises about snapshots will find that.
+            // An uncommitted position has no checksum. The snapshot invariants report that case.
             pending.resetChain = ledger.chain(at: position.index) ?? 0
             node.memory = LogGhost(after: position, chain: pending.resetChain)
             node.configurations.removeAll()
@@ -182,7 +182,7 @@ extension Chronicle {
         }
     }
 
-    /// What became of a node by the end of a turn; its persists were taken in before.
+    /// Emits events for the node's state changes in a turn. The turn's persists must be recorded first.
     func becomes(_ node: NodeGhost) throws(Violation) {
         let state = node.now
         if state.role == .leader, node.before.role != .leader || node.before.term != state.term {
@@ -197,12 +197,12 @@ extension Chronicle {
         node.memory.forget(upTo: min(state.first.previous, state.applied))
     }
 
-    /// The node has committed what nobody had before.
+    /// Extends the committed log with the entries that this node committed first.
     private func grow(_ node: NodeGhost) throws(Violation) {
         let from = ledger.lastIndex.next
         while ledger.lastIndex < node.now.commit {
             let index = ledger.lastIndex.next
-            // A node that commits what it does not have breaks a promise that is checked elsewhere.
+            // Another invariant reports a node that commits an entry that it does not have.
             guard let mark = node.memory.mark(at: index),
                 let known = book.find(LogPosition(index: index, term: mark.term))
             else { break }
@@ -221,10 +221,10 @@ extension Chronicle {
     }
 }
 
-// MARK: - Disks, starts and ends
+// MARK: - Disks, starts and crashes
 
 extension Chronicle {
-    /// Everything up to a persist is on the node's disk, as the node is about to be told.
+    /// Records that all persists up to `sequence` are durable, before the node is notified.
     func becomesDurable(_ node: NodeGhost, upTo sequence: UInt64) throws(Violation) {
         var done = 0
         while done < node.pending.count, node.pending[done].sequence <= sequence {
@@ -238,16 +238,16 @@ extension Chronicle {
         if done > 0 { try tell(.durable, .durable(node.index)) }
     }
 
-    /// The node's process is gone.
+    /// Records that the node's process has exited.
     func dies(_ node: NodeGhost, _ death: Death) throws(Violation) {
         node.isAlive = false
         node.isPaused = false
         try tell(.died, .died(node.index, death))
     }
 
-    /// A new process of the node has read its disk: `log` is what it found, and all of that is durable;
-    /// nil if it is what nobody ever wrote. `node.disk` and `node.pending` are still those of the old one
-    /// when the fact is told.
+    /// Records a node's start. `log` is the durable log that it recovered, or nil if that contains entries
+    /// that were never written. When the event is emitted, `node.disk` and `node.pending` still describe the
+    /// previous process.
     func starts(_ node: NodeGhost, _ state: NodeState, log: LogGhost?) throws(Violation) {
         node.isAlive = true
         node.isPaused = false
@@ -274,7 +274,7 @@ extension Chronicle {
         }
         node.disk.note(state.term, state.vote, state.commit)
         node.disk.log = log
-        // Newer ones turned out damaged; and one may have become durable just before the crash.
+        // Newer checkpoints were damaged, and one may have become durable just before the crash.
         node.disk.checkpoints.removeAll { $0.index > state.checkpoint }
         if state.checkpoint > node.disk.checkpointed {
             let term = ledger.term(at: state.checkpoint) ?? .zero
@@ -282,7 +282,8 @@ extension Chronicle {
         }
     }
 
-    /// What a node finds in its log: the terms from `first` on. Nil if nobody ever made one of the entries.
+    /// Reconstructs a recovered log from the terms of its entries. Returns nil if any entry was never
+    /// created.
     func recall(
         base: LogPosition, upTo last: LogIndex, term: (LogIndex) -> Term?
     ) -> LogGhost? {

@@ -1,4 +1,4 @@
-// The one place that knows how steps of the simulation become facts.
+// Converts simulation steps into events for the invariants.
 
 import Consensus
 import NodeCore
@@ -7,36 +7,36 @@ import Replication
 import Store
 import Wire
 
-/// Checks all promises of the product while it is simulated, and counts rare states.
+/// Checks all invariants during a simulation, and counts coverage marks.
 public final class Chronicler: Observer {
-    /// How often which rare state was seen in this run.
+    /// The number of times that each coverage mark was reached in this run.
     public var marks: MarkCounts { book.counts }
 
     private let book = MarkBook()
     private let listeners: [any FactListener]
     private var chronicle: Chronicle?
     private var source: SimulatedSource?
-    /// Duplicates that each node's links had counted, by node and peer.
+    /// The last duplicate count of each link, by node and peer.
     private var duplicates: [UInt64] = []
 
-    /// Watches a run.
+    /// Creates an observer for one run.
     ///
     /// - Parameters:
-    ///   - seed: decides what is sampled.
-    ///   - checks: whether promises are checked.
-    ///   - counts: whether rare states are counted.
+    ///   - seed: The seed for sampled checks.
+    ///   - checks: Whether to check invariants.
+    ///   - counts: Whether to count coverage marks.
     public init(seed: UInt64, checks: Bool = true, counts: Bool = true) {
         var listeners: [any FactListener] = checks ? allInvariants(seed: seed) : []
         if counts { listeners += allMarks(book) }
         self.listeners = listeners
     }
 
-    /// Checks all promises but these, by ``standardInvariants``.
+    /// Checks all invariants except those in `names`; see ``standardInvariants``.
     public init(seed: UInt64, without names: Set<String>) {
         listeners = allInvariants(seed: seed).filter { !names.contains(type(of: $0).name) }
     }
 
-    /// Turns the step into facts.
+    /// Converts the step into events and checks them.
     public func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
         let chronicle = self.chronicle ?? begin(simulation)
         chronicle.time = step.time
@@ -45,7 +45,7 @@ public final class Chronicler: Observer {
         if step.number % 64 == 0 { try chronicle.tell(.tick, .tick) }
     }
 
-    /// Looks at the end of the run.
+    /// Runs the final checks.
     public func end(_ simulation: Simulation) throws(Violation) {
         guard let chronicle else { return }
         try chronicle.tell(.ended, .ended)
@@ -66,7 +66,7 @@ public final class Chronicler: Observer {
     private func take(_ what: Step.What, _ chronicle: Chronicle, _ simulation: Simulation) throws(Violation) {
         switch what {
         case .turn(let turn):
-            // A disk may have gone bad since its node last used it.
+            // A disk may have been damaged since its node last used it.
             for node in chronicle.nodes { node.isInjured = simulation.nodes[node.index].isInjured }
             for node in chronicle.nodes { node.hasDiverged = simulation.nodes[node.index].hasDiverged }
             try take(turn, chronicle, simulation)
@@ -179,7 +179,7 @@ extension Chronicler {
         _ envelope: Envelope, isAnswer: Bool, _ turn: Turn, _ node: NodeGhost, _ chronicle: Chronicle,
         _ simulation: Simulation
     ) throws(Violation) {
-        // What another cluster says must have no effect, and so is no fact.
+        // Messages from another cluster must have no effect, so they produce no events.
         guard envelope.cluster == Simulation.cluster else { return }
         let isRepeated = isRepeated(envelope, turn, simulation)
         try chronicle.tell(
@@ -194,9 +194,8 @@ extension Chronicler {
         }
     }
 
-    /// Whether the node has dropped the batch because it had come before: its link has counted it. If two
-    /// batches of a peer come in one turn, one of them a repetition, that is not told apart: then both are
-    /// taken for new ones.
+    /// Returns whether the node dropped the batch as a duplicate, according to its link's counter. If a
+    /// duplicate and a new batch arrive from one peer in the same turn, both are treated as new.
     private func isRepeated(_ envelope: Envelope, _ turn: Turn, _ simulation: Simulation) -> Bool {
         let peer = Int(envelope.from.rawValue) - 1
         guard peer >= 0, peer < simulation.nodes.count, peer != turn.node else { return false }
@@ -205,7 +204,7 @@ extension Chronicler {
         }
         let place = turn.node * simulation.nodes.count + peer
         guard let count, count > duplicates[place] else {
-            // The link may be a new one.
+            // The link may have been recreated.
             duplicates[place] = count ?? 0
             return false
         }
@@ -244,7 +243,7 @@ extension Chronicler {
     }
 }
 
-/// Asks the simulated nodes.
+/// Reads state directly from the simulated nodes.
 final class SimulatedSource: NodeSource {
     private unowned let simulation: Simulation
 

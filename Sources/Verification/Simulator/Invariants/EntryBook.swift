@@ -1,34 +1,34 @@
 import Consensus
 import Primitives
 
-/// Every entry that any node ever had in its log, by position. By Log Matching (Raft thesis 3.5) a position
-/// stands for one content and for one log before it: that is checked whenever an entry is noted.
+/// Every entry that was ever in any node's log, by position. By Log Matching (Raft thesis 3.5), a position
+/// determines the entry's content and the log before it. This is checked whenever an entry is recorded.
 struct EntryBook: Sendable {
-    /// An entry.
+    /// A recorded entry.
     struct Known: Sendable {
         var term: Term
         /// The term of the entry before it.
         var previousTerm: Term
-        /// A checksum of what it holds.
+        /// A checksum of the entry's content.
         var content: UInt64
-        /// A checksum of the log up to it.
+        /// A checksum of the log up to and including the entry.
         var chain: UInt64
         var kind: Entry.Kind
-        /// Empty again when nobody will ask for it any more.
+        /// Cleared once it is no longer needed.
         var payload: [UInt8]
-        /// When it came into being: true time, which no node knows.
+        /// The true time at which the entry was created.
         var made: Instant
     }
 
-    /// What became of a note.
+    /// The result of recording an entry.
     enum Noted {
         case mark(LogGhost.Mark)
         case conflict(String)
     }
 
-    /// By index, from 1: whichever was seen first.
+    /// The first entry seen at each index, starting at index 1.
     private var first: [Known?] = []
-    /// What else was seen at an index.
+    /// Entries from other terms at those indices.
     private var others: [LogPosition: Known] = [:]
     private var forgotten = 0
 
@@ -40,16 +40,19 @@ struct EntryBook: Sendable {
         return others.isEmpty ? nil : others[position]
     }
 
-    /// Some node puts an entry in its log after what `previous` stands for.
+    /// Records that a node appended `entry` after `previous`.
     mutating func note(_ entry: Entry, after previous: LogGhost.Mark, at time: Instant) -> Noted {
         var content = ChainHash(UInt64(entry.kind.rawValue))
         content.add(entry.payload)
         let position = LogPosition(index: entry.index, term: entry.term)
         if let (known, chain, previousTerm) = look(position) {
-            if known != content.value { return .conflict("\(position) has two contents") }
+            if known != content.value { return .conflict("\(position) has two different contents") }
             if previousTerm != previous.term {
                 return .conflict(
-                    "before \(position) stand entries of term \(previousTerm) and \(previous.term)")
+                    """
+                    \(position) is preceded by entries of both term \(previousTerm) and term \(previous.term)
+                    """
+                )
             }
             return .mark(LogGhost.Mark(term: entry.term, chain: chain))
         }
@@ -63,14 +66,14 @@ struct EntryBook: Sendable {
         return .mark(LogGhost.Mark(term: entry.term, chain: chain.value))
     }
 
-    /// A node finds an entry of this position in its log after a restart, after one of term `previous`.
-    /// Nil if nobody ever made it there.
+    /// Looks up an entry recovered after a restart, whose predecessor has term `previous`. Returns nil if no
+    /// such entry was ever created.
     func recall(_ position: LogPosition, after previous: Term) -> LogGhost.Mark? {
         guard let (_, chain, previousTerm) = look(position), previousTerm == previous else { return nil }
         return LogGhost.Mark(term: position.term, chain: chain)
     }
 
-    /// Lets go of the payloads up to `index`.
+    /// Frees the payloads up to `index`.
     mutating func forgetPayloads(upTo index: LogIndex) {
         while forgotten < min(Int(index.rawValue), first.count) {
             first[forgotten]?.payload = []

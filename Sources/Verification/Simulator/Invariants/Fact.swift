@@ -4,102 +4,101 @@ import Primitives
 import Replication
 import Wire
 
-/// Something that has happened to a node (the first number of each, from 0), or to the whole cluster.
+/// An event on one node, identified by its 0-based index, or in the whole cluster.
 ///
-/// Of one turn first come the facts of what was heard, in order; then what became of the log, the term and
-/// the state; then what was said; and at last ``turned(_:)``.
+/// A turn emits its inputs first, in order, then changes to the log, term and state, then its outputs, and
+/// finally ``turnEnded(_:)``.
 enum Fact {
-    // A node's life.
-    /// It has read its disk: the chronicle knows what it found. `now` is the new life's, `before` the old
-    /// one's.
+    // Process lifecycle.
+    /// The node recovered from its disk. `now` is the new process's state and `before` is the old one's.
     case started(Int)
-    /// It can't start from what its disk holds.
+    /// The node cannot start from its disk.
     case refusedToStart(Int, reason: String)
-    /// Its process is gone.
+    /// The process exited.
     case died(Int, Death)
-    /// Its process was told that it belongs to the cluster no more.
+    /// The node was notified of its removal from the cluster.
     case removed(Int)
-    /// Its process stands still, or goes on.
+    /// The process was paused or resumed.
     case stalled(Int, isPaused: Bool)
 
-    // What it hears in a turn. The chronicle's `now` is still the state before the turn.
-    /// A batch of a peer has come. What it holds is told one by one, unless the node has dropped it as
-    /// one that had come before.
+    // Inputs of a turn. The node's `now` is still the state before the turn.
+    /// A batch arrived from a peer. Its messages follow as separate events, unless the node dropped it as a
+    /// duplicate.
     case heard(Int, Envelope, isAnswer: Bool, isRepeated: Bool)
-    /// It was handed a message of the consensus protocol.
+    /// The node received a Raft message.
     case received(Int, Message)
-    /// It was handed another message of a peer.
+    /// The node received another kind of peer message.
     case told(Int, PeerMessage)
-    /// Anything else has happened to it: a client, a time-out, its disks.
+    /// Any other input, such as a client request, a timeout or a disk report.
     case event(Int, NodeEvent)
 
-    // What becomes of it. The chronicle's `now` is the state after the turn, `before` the one before it.
-    /// Its log in memory has changed.
+    // State changes. The node's `now` is the state after the turn, and `before` is the state before it.
+    /// The in-memory log changed.
     case logged(Int, LogChange)
-    /// It has become leader, of the term in `now`.
+    /// The node became leader of the term in `now`.
     case elected(Int)
-    /// Entries that nobody had committed before are committed; it is the first to know.
+    /// The node is the first to commit these entries.
     case grown(Int, from: LogIndex, upTo: LogIndex)
-    /// Its commit index has moved.
+    /// The commit index advanced.
     case committed(Int)
-    /// It has applied entries, or put a snapshot in place of its state.
+    /// The node applied entries or installed a snapshot.
     case applied(Int)
 
-    // What it says in a turn.
-    /// It sends a message of the consensus protocol.
+    // Outputs of a turn.
+    /// The node sent a Raft message.
     case sent(Int, Message)
-    /// It sends another message to a peer.
+    /// The node sent another kind of peer message.
     case tells(Int, PeerMessage, to: NodeID)
-    /// Something for its clients or for people.
+    /// An effect for clients or operators.
     case client(Int, ReplicaEffect)
-    /// It asks for anything else but a persist.
+    /// Any other effect except a persist.
     case asks(Int, NodeEffect)
-    /// Its turn is over.
+    /// The turn ended.
     case turned(Int)
 
-    // Its other threads.
-    /// Its disk thread has done something.
+    // Background threads.
+    /// The disk thread ran.
     case disk(Int, LogTurn)
-    /// More of what it asked to persist is on its disk.
+    /// More persists became durable.
     case durable(Int)
-    /// Its checkpoint thread has done something.
+    /// The checkpoint thread ran.
     case checkpoints(Int, CheckpointTurn)
 
     // Clients, network, faults.
-    /// An operation of a client begins.
+    /// A client started an operation.
     indirect case invoked(OperationRecord)
-    /// A client has its answer, or has given up.
+    /// A client received its response or gave up.
     indirect case returned(OperationRecord)
-    /// Something on its way between two nodes is lost, doubled, too late or cut off.
+    /// A message between two nodes was lost, duplicated, timed out or cut off.
     case transit(Transit, TransitFate)
     /// A planned fault begins or ends.
     case fault(FaultAction, begins: Bool)
-    /// A part of the run begins.
+    /// A phase of the run begins.
     case phase(Phase)
-    /// Every 64th step: for what is too costly to be looked at each time.
+    /// Emitted every 64 steps, for checks that are too expensive to run on each step.
     case tick
     /// The run is over.
     case ended
 }
 
-/// What becomes of something on its way.
+/// The ways in which a message in transit can go wrong.
 enum TransitFate: Sendable {
     case lost, duplicated, timedOut, broken
 }
 
-/// What a persist does to the log.
+/// The effect of a persist on the log.
 struct LogChange: Sendable {
-    /// The first entry that was removed to make room for others, and the last entry before that.
+    /// The first truncated index, and the last position before the truncation.
     var truncated: (from: LogIndex, last: LogPosition)?
-    /// The first entry that was removed.
+    /// The first truncated entry.
     var truncatedMark: LogGhost.Mark?
-    /// The log began anew after this snapshot.
+    /// The snapshot position to which the log was reset.
     var resetTo: LogPosition?
-    /// The first of the entries that were added; zero if there are none.
+    /// The index of the first appended entry, or zero if there is none.
     var first = LogIndex.zero
-    /// How many were added.
+    /// The number of appended entries.
     var count = 0
-    /// Whether the first added entry's index is the one after the last one's before it.
+    /// Whether the appended entries leave no gap.
     var isContiguous = true
     /// Whether terms never decrease along the added entries.
     var isAscending = true
@@ -107,12 +106,12 @@ struct LogChange: Sendable {
     var configurations: [PlacedConfiguration] = []
     /// Whether configurations were removed from the log.
     var removesMembers = false
-    /// An added entry that another node holds with other content, or after another entry.
+    /// Describes an appended entry that has different content or a different predecessor on another node.
     var conflict: String?
 }
 
-/// Kinds of facts: whom they are told to. Messages are told apart by what they are about, so that heartbeats,
-/// which are most of them, cost little.
+/// The kinds of event that a listener can subscribe to. Messages are split by type so that heartbeats, the
+/// most frequent, cost little.
 struct FactKinds: OptionSet, Sendable {
     let rawValue: UInt64
 
@@ -152,15 +151,15 @@ struct FactKinds: OptionSet, Sendable {
     static let ended = FactKinds(rawValue: 1 << 33)
     static let removed = FactKinds(rawValue: 1 << 34)
 
-    /// How many kinds there are.
+    /// The number of kinds.
     static let count = 35
 
-    /// Messages of all kinds that a node is handed.
+    /// All received Raft messages.
     static let received: FactKinds = [.receivedVote, .receivedLog, .receivedHeartbeat, .receivedRead]
-    /// Messages of all kinds that a node sends.
+    /// All sent Raft messages.
     static let sent: FactKinds = [.sentVote, .sentLog, .sentHeartbeat, .sentRead]
 
-    /// The kind of a message that is handed to a node.
+    /// Returns the event kind for a received message.
     static func received(_ body: Message.Body) -> FactKinds {
         switch body {
         case .heartbeat, .heartbeatResponse: .receivedHeartbeat
@@ -170,7 +169,7 @@ struct FactKinds: OptionSet, Sendable {
         }
     }
 
-    /// The kind of a message that a node sends.
+    /// Returns the event kind for a sent message.
     static func sent(_ body: Message.Body) -> FactKinds {
         switch body {
         case .heartbeat, .heartbeatResponse: .sentHeartbeat

@@ -1,38 +1,37 @@
-// What is checked while a cluster is simulated, and how. A step of the simulation is turned into facts once
-// (Chronicle); each promise is a class of its own that listens to the facts it needs. So a promise reads like
-// its sentence, a test can make up the facts that break it, and a step costs a microsecond for all of them.
+// Invariant checking. Each simulation step is converted to events once, and each invariant is a class that
+// subscribes to the events that it needs. This keeps invariants short, lets tests violate them with synthetic
+// events, and costs about a microsecond per step in total.
 
-/// Listens to what happens.
+/// A subscriber to simulation events.
 protocol FactListener: AnyObject {
-    /// What it wants to hear of; nothing else is told.
+    /// The kinds of event to deliver.
     var facts: FactKinds { get }
-    /// Something happened. All that came before it is in the chronicle.
+    /// Handles an event. The observations already reflect all earlier events.
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation)
 }
 
-/// Something that must hold at all times, whatever goes wrong around the product.
+/// A property that must always hold, whatever faults occur.
 protocol Invariant: FactListener {
-    /// Short and never changed: reports and reduced runs are told apart by it.
+    /// A short, stable identifier, used to match reports and minimized runs.
     static var name: String { get }
-    /// The promise in a sentence for people.
+    /// A one-sentence statement of the invariant.
     static var promise: String { get }
 }
 
 extension Invariant {
-    /// Unless `holds`, the promise is broken.
+    /// Throws a violation unless `holds` is true.
     func demand(_ holds: Bool, _ details: @autoclosure () -> String) throws(Violation) {
         if !holds { throw violation(details()) }
     }
 
-    /// That the promise is broken.
+    /// Creates a violation of this invariant.
     func violation(_ details: String) -> Violation { Violation(invariant: Self.name, details: details) }
 }
 
-/// One of each: all promises of the product as it is.
+/// Returns one instance of every invariant.
 ///
-/// Not among them, because there is nothing yet that it could be about: I36 (leases of leaders). What I39 to
-/// I41 say of leases is a part of I42. I63 and the liveness promises V1 to V4, V6, V8 and V9 are demanded by
-/// the simulation itself.
+/// I36 (leader leases) is omitted because the feature does not exist. I39 to I41 (leases) are part of I42.
+/// The simulation itself checks I63 and the liveness properties V1 to V4, V6, V8 and V9.
 func allInvariants(seed: UInt64) -> [any Invariant] {
     [
         ElectionSafety(), TermsNeverGoBack(), OneVotePerTerm(), VotesForTheUpToDate(), LeadersDontVote(),
@@ -58,7 +57,7 @@ func allInvariants(seed: UInt64) -> [any Invariant] {
     ]
 }
 
-/// The names and sentences of all promises that are checked, in order.
+/// The names and descriptions of all checked invariants, in order.
 public var standardInvariants: [(name: String, promise: String)] {
     allInvariants(seed: 0).map { (type(of: $0).name, type(of: $0).promise) }
 }

@@ -1,10 +1,10 @@
 import Consensus
 import Primitives
 
-/// A log as the all-knowing observer sees it: of each entry its term and a checksum of everything up to it,
-/// so that two logs are compared up to any index by comparing two numbers.
+/// The observer's copy of a log. It stores each entry's term and a cumulative checksum, so comparing two logs
+/// up to any index is a single comparison.
 struct LogGhost: Sendable {
-    /// An entry, with all that is before it.
+    /// The term and cumulative checksum of an entry.
     struct Mark: Sendable, Equatable {
         var term: Term
         /// The checksum of the log up to this entry.
@@ -14,15 +14,14 @@ struct LogGhost: Sendable {
     /// The checksum of the empty log.
     static let origin: UInt64 = 0x243f_6a88_85a3_08d3
 
-    /// Before the first entry that is known.
+    /// The position before the first stored entry.
     private(set) var base = LogPosition.origin
     private(set) var baseChain = LogGhost.origin
     private var marks: [Mark] = []
 
-    /// An empty log.
     init() {}
 
-    /// An empty log after `base`, which stands for all before it.
+    /// Creates an empty log that continues after `base`.
     init(after base: LogPosition, chain: UInt64) {
         self.base = base
         baseChain = chain
@@ -33,7 +32,7 @@ struct LogGhost: Sendable {
     /// The last entry, or the base.
     var last: LogPosition { LogPosition(index: lastIndex, term: marks.last?.term ?? base.term) }
 
-    /// What is known at an index; nil before the base and after the end.
+    /// Returns the mark at `index`, or nil if that is before the base or past the end.
     func mark(at index: LogIndex) -> Mark? {
         guard index > base.index else {
             return index == base.index ? Mark(term: base.term, chain: baseChain) : nil
@@ -45,7 +44,6 @@ struct LogGhost: Sendable {
     func term(at index: LogIndex) -> Term? { mark(at: index)?.term }
     func chain(at index: LogIndex) -> UInt64? { mark(at: index)?.chain }
 
-    /// Adds an entry at the end.
     mutating func append(_ mark: Mark) { marks.append(mark) }
 
     /// Removes the entries from `index` on.
@@ -54,7 +52,7 @@ struct LogGhost: Sendable {
         marks.removeLast(min(marks.count, Int(lastIndex - index) + 1))
     }
 
-    /// Forgets entries that the node has cut off, when there are many.
+    /// Drops entries that the node has compacted, once enough have accumulated.
     mutating func forget(upTo index: LogIndex) {
         guard index > base.index, index <= lastIndex, index - base.index > 4096,
             let mark = mark(at: index)
@@ -65,7 +63,7 @@ struct LogGhost: Sendable {
     }
 }
 
-/// A fast checksum: good against accidents, and the same on every machine.
+/// A fast, non-cryptographic checksum that is the same on every machine.
 struct ChainHash {
     private(set) var value: UInt64
 

@@ -4,7 +4,7 @@ import Primitives
 import Store
 import WAL
 
-/// What the all-knowing observer remembers of one node, over all its lives.
+/// The observer's record of one node, across restarts.
 final class NodeGhost {
     let index: Int
     let id: NodeID
@@ -12,38 +12,38 @@ final class NodeGhost {
     // The process.
     var isAlive = false
     var isPaused = false
-    /// Whether its process was told that it belongs to the cluster no more.
+    /// Whether the process was notified of its removal from the cluster.
     var isRemoved = false
-    /// Whether its state was made to diverge.
+    /// Whether a divergence was injected into the node's state.
     var hasDiverged = false
-    /// Counts the starts.
+    /// The number of times that the node has started.
     var life = 0
-    /// At the end of its last turn; in the facts of a turn's end `before` is the turn before.
+    /// The state at the end of the last turn. `before` is the state one turn earlier.
     var now = NodeState()
     var before = NodeState()
-    /// Its clocks in its last turn.
+    /// The node's clock in its last turn.
     var clock = Instant.zero
-    /// Its life in which that was.
+    /// The incarnation in which `clock` was read.
     var clockLife = 0
     var wall = WallTime(milliseconds: 0)
-    /// Its log in memory.
+    /// The in-memory log.
     var memory = LogGhost()
-    /// The configurations that were added to its log in this life.
+    /// The configurations appended to the log since the last start.
     var configurations: [PlacedConfiguration] = []
-    /// Whether it found something in its log after a start that nobody ever put there.
+    /// Whether the node recovered a log entry that was never written.
     var isForeign = false
 
-    // Its disk.
-    /// What it was told to be durable.
+    // The disk.
+    /// The state reported as durable.
     var disk = DiskGhost()
-    /// What its disk held before it lost that; nil as soon as the node takes part again. Until then what it
-    /// had acknowledged is as good as there: nobody can be elected against it with the node's help.
+    /// The disk's contents before they were lost, or nil once the node stops abstaining. Until then its
+    /// acknowledgements still count, because it cannot help to elect a leader that lacks those entries.
     var lost: DiskGhost?
-    /// Whether it ever lost anything so.
+    /// Whether the node has ever lost durable state.
     var hasForgotten = false
-    /// What it asked to persist and was not told about, oldest first.
+    /// The persists in flight, oldest first.
     var pending: [PendingPersist] = []
-    /// Whether its disk has done something that nobody was told, so that what is durable may be gone.
+    /// Whether the disk has had a silent fault, so that durable data may be lost.
     var isInjured = false
 
     init(index: Int) {
@@ -51,26 +51,26 @@ final class NodeGhost {
         id = NodeID(UInt64(index) + 1)
     }
 
-    /// Whether the node is one of those who keep an entry from being lost.
+    /// Returns whether the node counts as holding the log up to `index`.
     func holds(_ index: LogIndex, of other: LogGhost) -> Bool {
         disk.holds(index, of: other) || lost?.holds(index, of: other) ?? false
     }
 
-    /// `n3`, as in traces.
+    /// The node's name in traces, such as `n3`.
     var name: String { "n\(index + 1)" }
 }
 
-/// What of a node's state is durable, as it was told itself: what the disk really holds is another matter.
+/// The state reported to a node as durable, which may differ from the disk's actual contents.
 struct DiskGhost: Sendable {
     var term = Term.zero
     var vote: NodeID?
     var commit = LogIndex.zero
     var log = LogGhost()
-    /// Checkpoints that became durable, in the order of their entries; the last two are kept.
+    /// The last two durable checkpoints, in log order.
     var checkpoints: [LogPosition] = []
     /// Every vote that ever became durable.
     var votes: [Term: NodeID] = [:]
-    /// Hard states are written whenever the term or the vote changes: all that were ever durable count.
+    /// Records a durable hard state. Votes from earlier terms are kept.
     mutating func note(_ term: Term, _ vote: NodeID?, _ commit: LogIndex) {
         self.term = term
         self.vote = vote
@@ -78,7 +78,7 @@ struct DiskGhost: Sendable {
         if let vote { votes[term] = vote }
     }
 
-    /// Whether a start that finds this has found all.
+    /// Returns whether a recovered state and log include everything that was durable.
     func isLeft(in state: NodeState, _ found: LogGhost) -> Bool {
         let end = log.lastIndex
         return state.term >= term && (end <= found.base.index || found.chain(at: end) == log.chain(at: end))
@@ -92,7 +92,7 @@ struct DiskGhost: Sendable {
     }
 }
 
-/// A persist on its way to the disk.
+/// A persist in flight to the disk.
 struct PendingPersist: Sendable {
     var sequence: UInt64
     var hardState: HardState?
@@ -101,7 +101,7 @@ struct PendingPersist: Sendable {
     var first = LogIndex.zero
     var marks: [LogGhost.Mark] = []
 
-    /// Does to a log what the disk thread will do to the one on disk; only the first `count` entries of it.
+    /// Applies the persist to `log` as the disk thread would, limited to its first `count` entries.
     func apply(to log: inout LogGhost, upTo count: Int = .max) {
         if let resetTo { log = LogGhost(after: resetTo, chain: resetChain) }
         guard !marks.isEmpty, count > 0 else { return }

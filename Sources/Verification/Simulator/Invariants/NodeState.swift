@@ -4,41 +4,41 @@ import Primitives
 import Replication
 import Store
 
-/// What a node's memory says of itself at the end of a turn: plain numbers, cheap to copy.
+/// A summary of a node's in-memory state at the end of a turn. It is cheap to copy.
 struct NodeState: Sendable {
     var role = Role.follower
     var term = Term.zero
     var vote: NodeID?
-    /// Whether it takes no part in decisions, since it may have forgotten something.
+    /// Whether the node abstains because it may have lost state.
     var abstains = false
-    /// Whether it is out of service because its state has diverged.
+    /// Whether the node is out of service because its state diverged.
     var hasLeftService = false
     var leader: NodeID?
     var commit = LogIndex.zero
-    /// The end of its log.
+    /// The last position in the log.
     var last = LogPosition.origin
-    /// The first entry still in its log, or where it will be.
+    /// The first index in the log, or the next index if the log is empty.
     var first = LogIndex.zero.next
-    /// The checkpoint that consensus goes by.
+    /// The index of the snapshot that Raft uses.
     var snapshot = LogIndex.zero
-    /// Where the configuration that it uses stands.
+    /// The index of the active configuration.
     var configurationIndex = LogIndex.zero
-    /// Whether it leads and has committed an entry of its term.
+    /// Whether the node is the leader and has committed an entry of its term.
     var isReady = false
     var transferTarget: NodeID?
     var isShortOfSpace = false
-    /// Whether it leads without room for writes.
+    /// Whether the node is the leader and has no disk space for writes.
     var refusesWrites = false
-    /// The newest checkpoint that its replica knows to be durable.
+    /// The newest checkpoint that the replica knows to be durable.
     var checkpoint = LogIndex.zero
-    /// The last entry it has applied.
+    /// The index of the last applied entry.
     var applied = LogIndex.zero
     var state = Fingerprint()
 
     /// The state of a node before its first start.
     init() {}
 
-    /// The state of a node now. Inlined, it would copy the node for each of the numbers.
+    /// Captures a node's current state. If inlined, it would copy the node once per field.
     @inline(never) init(of node: Node) {
         role = node.replica.raft.role
         term = node.replica.raft.term
@@ -68,8 +68,8 @@ struct NodeState: Sendable {
     }
 }
 
-/// The numbers of a store that change with almost everything that is done to it. Equal on all replicas at the
-/// same index, at no cost; what they don't tell apart, the store's digest does.
+/// Store counters that almost every operation changes. They are a cheap check that replicas agree at an
+/// index; the store's digest catches the remaining differences.
 struct Fingerprint: Sendable, Equatable {
     var term = Term.zero
     var revision = Revision(1)

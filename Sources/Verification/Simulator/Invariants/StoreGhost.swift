@@ -2,34 +2,33 @@ import Consensus
 import Primitives
 import Store
 
-/// What the store must be at every index: the committed entries, applied once, apart from all nodes.
+/// The reference store, which applies the committed entries independently of all nodes.
 struct StoreGhost {
-    /// What an entry did.
+    /// The result of applying an entry.
     struct Applied: Sendable {
-        /// The state after it.
+        /// The state after the entry.
         var state: Fingerprint
-        /// The request that asked for it; `none` if no client did.
+        /// The client's request id, or `none` if there was no client.
         var request = RequestID.none
-        /// What its client is to be told; nil if it is no command.
+        /// The outcome for the client, or nil if the entry is not a command.
         var outcome: Outcome?
-        /// Its kind.
         var kind = Entry.Kind.noop
-        /// What it did besides changing keys; nil if it is not about that.
+        /// The entry's effect on coordination state, or nil if it is unrelated.
         var coordination: CoordinationGhost?
     }
 
     /// The state after the last committed entry.
     private(set) var keyspace: Keyspace
-    /// By index, from 1.
+    /// The result of each entry, starting at index 1.
     private(set) var applied: [Applied] = []
-    /// States to go back to, in ascending order.
+    /// Periodic copies of the keyspace to replay from, oldest first.
     private var frozen: [Keyspace] = []
     private var digests: [LogIndex: UInt64] = [:]
-    /// Where requests that waited came to their end, and what they are told.
+    /// The final index and outcome of each request that had to wait.
     private(set) var settled: [RequestID: (index: LogIndex, outcome: CoordinationOutcome)] = [:]
     private let interval: UInt64
 
-    /// How many states are kept to go back to.
+    /// The maximum number of keyspace copies.
     static let kept = 512
 
     init(limits: Store.Limits, interval: UInt64 = 32) {
@@ -38,10 +37,9 @@ struct StoreGhost {
         frozen = [keyspace]
     }
 
-    /// How many entries are applied.
+    /// The number of applied entries.
     var count: Int { applied.count }
 
-    /// What the entry at an index did.
     func applied(at index: LogIndex) -> Applied? {
         let place = Int(index.rawValue) - 1
         return place >= 0 && place < applied.count ? applied[place] : nil
@@ -77,10 +75,10 @@ struct StoreGhost {
         return keyspace.apply(encoded: entry.payload, index: index, term: entry.term)
     }
 
-    /// The last index of which the payload may be forgotten, since nobody goes back that far.
+    /// The highest index whose payload is no longer needed for replays.
     var forgettable: LogIndex { frozen[0].appliedIndex }
 
-    /// The whole state at an index; nil if that is too long ago. `entry` finds committed entries.
+    /// Returns the keyspace at `index`, or nil if that index is too old. `entry` looks up committed entries.
     func keyspace(at index: LogIndex, entry: (LogIndex) -> EntryBook.Known?) -> Keyspace? {
         if index == keyspace.appliedIndex { return keyspace }
         guard index < keyspace.appliedIndex else { return nil }
@@ -93,7 +91,7 @@ struct StoreGhost {
         return state
     }
 
-    /// The digest of the whole state at an index; nil if that is too long ago.
+    /// Returns the digest of the keyspace at `index`, or nil if that index is too old.
     mutating func digest(at index: LogIndex, entry: (LogIndex) -> EntryBook.Known?) -> UInt64? {
         if let known = digests[index] { return known }
         guard let state = keyspace(at: index, entry: entry) else { return nil }
@@ -102,7 +100,7 @@ struct StoreGhost {
         return digest
     }
 
-    /// The index of the entry that made a revision; nil if there is none.
+    /// Returns the index of the entry that created `revision`, if any.
     func index(of revision: Revision) -> LogIndex? {
         if revision == Revision(1) { return .zero }
         var (low, high) = (0, applied.count)

@@ -3,7 +3,7 @@ import Store
 
 /// The ghost state of the `lifecycle` profile, and its safety invariants H1 to H4 and N1 to N3.
 struct HistoryLedger {
-    /// The kinds of numbers that clients are given. Each kind is unique by itself.
+    /// The kinds of numbers that are issued to clients. Numbers must be unique within each kind.
     enum NumberKind { case revision, fencingToken, lease, task, claim, message, receipt }
 
     private struct Place: Hashable {
@@ -83,12 +83,15 @@ struct HistoryLedger {
             Violation(invariant: invariant, details: "\(kind) \(value) of history \(stamp) \(text)")
         }
         guard value < 1 << 53 else { return violation("N3", "is not below 2^53") }
-        // Before its identity a bootstrap has no backups, and so nothing to repeat its numbers.
+        // A bootstrapped cluster has no backups until it has an identity, so no restore can repeat its
+        // numbers.
         guard let lineage = lineage(of: stamp) else { return nil }
         if let first = issued.updateValue(stamp, forKey: Number(lineage: lineage, kind: kind, value: value)) {
             return violation("N1", "was already issued in history \(first)")
         }
-        guard let id = stamp.id else { return violation("N1", "was issued before the counters moved") }
+        guard let id = stamp.id else {
+            return violation("N1", "was issued before the restore advanced the counters")
+        }
         if kind == .revision { acknowledged[id] = max(acknowledged[id] ?? .zero, Revision(value)) }
         guard kind == .fencingToken else { return nil }
         greatestToken[lineage] = max(greatestToken[lineage] ?? 0, value)

@@ -7,7 +7,7 @@ import Replication
 import Store
 
 extension LifecycleSimulation {
-    /// Sends a request to some node, and schedules the next one.
+    /// Sends a request to a random node, and schedules the next one.
     func sendClientRequests() {
         after(random.span(.milliseconds(5), .milliseconds(300))) { self.sendClientRequests() }
         guard let process = random.pick(machines).process ?? processes.first, process.isServing else {
@@ -81,7 +81,7 @@ extension LifecycleSimulation {
             if process.reads.removeValue(forKey: token) != nil { statistics.refused += 1 }
         case .transition(let transition) where transition.to == .leader:
             statistics.elections += 1
-            trace("\(process.summary) leads")
+            trace("\(process.summary) becomes leader")
         default: break
         }
     }

@@ -21,18 +21,18 @@ struct LifecycleNetwork {
 
 /// An HTTP request from one node to another.
 struct PeerCall {
-    /// Why a node has rejected a request.
+    /// The reason why a node rejected a request.
     enum Rejection { case foreignHistory, removed, other }
 
     let sender: NodeProcess
-    /// The member that is meant. Another one may be running at its address.
+    /// The intended recipient. A different member may be running at its address.
     let peer: NodeID
-    /// Reports a failure to the sender; the argument says whether the request may have arrived.
+    /// Reports a failure to the sender. The argument is whether the request may have arrived.
     let failed: (Bool) -> Void
 }
 
 extension LifecycleSimulation {
-    /// The machine at which a node expects a peer.
+    /// Returns the machine at which a node expects a peer.
     func address(of peer: NodeID, for process: NodeProcess) -> LifecycleMachine? {
         if let member = process.node.replica.keyspace.memberList.all.first(where: { $0.id == peer }) {
             return machines.first { $0.url == member.url }
@@ -40,7 +40,7 @@ extension LifecycleSimulation {
         return (process.peerMachines[peer] ?? founderIDs.firstIndex(of: peer)).map { machines[$0] }
     }
 
-    /// How long a packet takes; nil if it is lost.
+    /// Returns the delay of a packet, or nil if it is lost.
     private func delay(from a: LifecycleMachine, to b: LifecycleMachine) -> Instant.Span? {
         guard network.connects(a, b), !random.chance(network.lossPerMillion) else { return nil }
         let isLate = random.chance(network.lossPerMillion)
@@ -124,7 +124,7 @@ extension LifecycleSimulation {
         }
     }
 
-    // MARK: The question of a node that has just started
+    // MARK: Peer state requests at startup
 
     func askStanding(_ peer: NodeID, _ number: UInt64, from sender: NodeProcess) {
         func receive(_ testimony: Testimony?) {
@@ -158,7 +158,7 @@ extension LifecycleSimulation {
         }
         send(call) { receiver in
             var reports: [CheckpointReport] = []
-            // States are small enough for one part.
+            // The states are small enough for one chunk.
             let command = CheckpointCommand.serve(
                 PeerRequestID(0), reference.position, offset: 0, count: 1 << 20)
             _ = receiver.checkpoints.keeper.take([command], at: self.now, into: &reports)

@@ -12,7 +12,7 @@ extension LifecycleSimulation {
         after(random.magnitude(.milliseconds(300), .seconds(4))) { self.operate(steps: steps - 1) }
         if backups.isEmpty || random.chance(300_000) { takeBackup() }
         if random.chance(300_000) { injectFault() }
-        // Without an identity a directory looks like one of an older release, which every history accepts.
+        // A directory without an identity looks like one from an older release, which every history accepts.
         guard !machines.contains(where: \.directory.isAnonymous) else { return }
         let machine = random.pick(machines.filter(\.isInUse))
         switch random.below(16) {
@@ -61,7 +61,7 @@ extension LifecycleSimulation {
         start(machine)
     }
 
-    /// A new member takes the place of an old one, on a spare machine or under the same name.
+    /// Replaces a member with a new one, on a spare machine or under the same name.
     private func replace(_ old: LifecycleMachine) {
         let new = random.coin() ? old : machines.first { !$0.isInUse } ?? old
         moveDirectoryAside(old)
@@ -70,7 +70,7 @@ extension LifecycleSimulation {
         start(new, after: drawDowntime())
     }
 
-    /// All founders lose their disks while the nodes that joined later are down.
+    /// Wipes the disks of all founders while the nodes that joined later are down.
     private func bootstrapAgain() {
         let survivors = machines.dropFirst(founders.count).filter { $0.directory.owner != nil }
         if !survivors.isEmpty {
@@ -87,7 +87,8 @@ extension LifecycleSimulation {
     }
 
     private func putBackOldDirectory(_ machine: LifecycleMachine) {
-        // A directory without an identity may have made promises in the history that comes back.
+        // A directory without an identity may have voted or acknowledged entries in the history that would be
+        // restored.
         guard let current = machine.directory.stamp.id,
             let old = machine.oldDirectories.last(where: { $0.stamp.id != current })
         else { return }
@@ -128,8 +129,9 @@ extension LifecycleSimulation {
         interruptedRestore = random.chance(300_000) ? chosen : nil
     }
 
-    /// A node has just written the identity of a restored history. If so drawn, it crashes before it knows
-    /// that to be committed, and the operator may start over on the other founders.
+    /// Called when a node has written the identity of a restored history. In some runs the node crashes
+    /// before it knows that the identity is committed, and the operator may repeat the restore on the other
+    /// founders.
     func interruptRestore(at process: NodeProcess) {
         guard !isHealed, let backup = interruptedRestore else { return }
         interruptedRestore = nil
@@ -143,7 +145,7 @@ extension LifecycleSimulation {
         }
     }
 
-    /// One founder is forgotten, gets another backup, or is restored late.
+    /// Simulates an operator mistake: one founder is skipped, gets a different backup, or is restored late.
     private func mishandle(_ machine: LifecycleMachine, inRestoreOf backup: Int) {
         switch random.below(3) {
         case 0: keepOldNode(machine)

@@ -1,5 +1,5 @@
-// The end of a run, with the liveness invariants: the network heals, the nodes sort themselves out, and the
-// operator follows their advice until one cluster serves on all machines.
+// The end of a run, with the liveness invariants: the network heals, the nodes detect conflicting histories,
+// and the operator follows their advice until one cluster serves on all machines.
 
 import Consensus
 import NodeCore
@@ -19,7 +19,7 @@ extension LifecycleSimulation {
         after(.milliseconds(1_500)) { self.wait(until: self.serviceViolation, then: self.repair) }
     }
 
-    /// Polls `check` until it finds nothing; fails with its last finding after 20 s.
+    /// Polls `check` until it returns nil. Fails with its last violation after 20 s.
     private func wait(
         until check: @escaping () -> Violation?, tries: Int = 80, then next: @escaping () -> Void
     ) {
@@ -37,7 +37,7 @@ extension LifecycleSimulation {
     /// Whether the node has the newest log of its history, and a quorum of its voters can vote for it.
     private func hasHealthyMajority(_ process: NodeProcess) -> Bool {
         let (raft, stamp) = (process.node.replica.raft, process.stamp)
-        // Such a node does not vote for one that may be left over from an earlier restore.
+        // A newly restored node does not vote for one that may be left over from an earlier restore.
         func isJustRestored(_ other: NodeProcess) -> Bool {
             other.stamp.isPendingRestore
                 && other.node.replica.raft.lastIndex == other.node.replica.keyspace.appliedIndex
@@ -46,7 +46,7 @@ extension LifecycleSimulation {
             other.stamp == stamp && other.directory.marker == nil && !other.node.isRemoved
                 && !other.node.replica.raft.abstains && isJustRestored(other) == isJustRestored(process)
         }
-        // A restored member waits for a leader if another member of the restore is further.
+        // A restored member waits for a leader if another member of the same restore has a newer log.
         let relatives = processes.filter {
             stamp.id == nil ? $0.stamp.origin == stamp.origin : $0.stamp == stamp
         }
@@ -73,16 +73,20 @@ extension LifecycleSimulation {
                 guard let other = member(id, of: leader), other.directory.marker == nil else { continue }
                 if other.stamp == leader.stamp {
                     guard other.node.outOfService != nil else { continue }
-                    return Violation(invariant: "H5", details: "\(other.summary) has its leader's history")
+                    return Violation(
+                        invariant: "H5",
+                        details: "\(other.summary) is out of service although it has its leader's history")
                 }
                 let isForeign =
                     other.stamp.id != nil
                     || (other.stamp.origin ?? leader.stamp.origin) != leader.stamp.origin
-                // Two clusters that both have a quorum can't know which of them is wanted.
+                // If both clusters have a quorum, neither can know which one the operator wants.
                 guard isForeign, other.isServing, !leaders.contains(where: { $0.stamp == other.stamp }) else {
                     continue
                 }
-                return Violation(invariant: "H6", details: "\(other.summary) serves beside \(leader.summary)")
+                return Violation(
+                    invariant: "H6",
+                    details: "\(other.summary) serves a different history than \(leader.summary)")
             }
         }
         return nil
@@ -95,7 +99,7 @@ extension LifecycleSimulation {
             let kept = random.pick(candidates).stamp
             trace("the operator keeps history \(kept)")
             for machine in machines where machine.isInUse && machine.directory.stamp != kept {
-                // A member of the same restore must catch up without help, unless it says otherwise.
+                // A member of the same restore must catch up without help, unless it reports that it cannot.
                 let isRelated = machine.directory.stamp == HistoryStamp(origin: kept.origin)
                 if !isRelated || machine.process == nil { applyRemedy(machine) }
             }
@@ -109,9 +113,11 @@ extension LifecycleSimulation {
         wait(until: convergenceViolation, then: corruptReplica)
     }
 
-    /// H7: all machines become voters of one history. Meanwhile the operator does what their messages say.
+    /// H7: all machines become voters of one history, while the operator follows the nodes' advice.
     private func convergenceViolation() -> Violation? {
-        guard let leader = leaders.first else { return Violation(invariant: "H7", details: "no node leads") }
+        guard let leader = leaders.first else {
+            return Violation(invariant: "H7", details: "there is no leader")
+        }
         let list = leader.node.replica.keyspace.memberList
         var waiting: LifecycleMachine?
         for machine in machines where machine.isInUse || list.member(named: machine.name) != nil {
@@ -134,12 +140,14 @@ extension LifecycleSimulation {
         }
         return waiting.map {
             Violation(
-                invariant: "H7", details: "\($0.process?.summary ?? $0.name) is no voter of \(leader.summary)"
+                invariant: "H7",
+                details:
+                    "\($0.process?.summary ?? $0.name) is not a voter in the cluster of \(leader.summary)"
             )
         }
     }
 
-    /// D2: in some runs the state of a replica is altered. It must leave service, and then rejoin.
+    /// D2: in some runs a replica's state is corrupted. It must go out of service and then rejoin.
     private func corruptReplica() {
         guard processes.count > 2, random.chance(300_000) else { return verifyProgress() }
         let victim = random.pick(processes)
@@ -148,7 +156,8 @@ extension LifecycleSimulation {
         victim.node.injectDivergence(1)
         func check() -> Violation? {
             victim.isServing
-                ? Violation(invariant: "D2", details: "the altered \(victim.summary) serves") : nil
+                ? Violation(invariant: "D2", details: "the corrupted \(victim.summary) is still serving")
+                : nil
         }
         wait(until: check) { self.wait(until: self.convergenceViolation, then: self.verifyProgress) }
     }
@@ -162,7 +171,9 @@ extension LifecycleSimulation {
                     if case .put? = outcome { pending.removeAll { $0 === process } }
                 }
             }
-            return pending.first.map { Violation(invariant: "H7", details: "\($0.summary) commits no write") }
+            return pending.first.map {
+                Violation(invariant: "H7", details: "\($0.summary) cannot commit a write")
+            }
         }
         wait(until: check) { self.isOver = true }
     }

@@ -1,4 +1,4 @@
-// What `parley serve` does before its event loop runs, and how a process ends.
+// The startup steps of `parley serve` before its event loop runs, and process termination.
 
 import Consensus
 import NodeCore
@@ -47,7 +47,8 @@ extension LifecycleSimulation {
         guard machine.replaces == nil, let member = keyspace.memberList.member(named: machine.name) else {
             return requestAdmission(of: machine, at: source)
         }
-        // A founder under its first id needs no checkpoint: it learns of its lost disk from the others.
+        // A founder that keeps its original id needs no checkpoint, because its peers let it detect the lost
+        // disk.
         if founders.count > 1, founderIDs.contains(member.id) { return launch(machine) }
         let isNew = member.id == admitted
         record(isNew ? .join : .rejoinFromCheckpoint, machine)

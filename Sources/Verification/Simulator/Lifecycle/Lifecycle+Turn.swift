@@ -52,7 +52,7 @@ extension LifecycleSimulation {
         if news == .isBack { record(.voteRegained, process.machine) }
     }
 
-    /// A leader raises the format level once it hears all members, and then records the founders.
+    /// Makes a leader raise the format level once all members are up, and then record the founders.
     private func proposeSetup(_ process: NodeProcess) {
         let operation: Store.Operation
         if process.node.replica.keyspace.agreedLevel < .newest {
@@ -143,7 +143,7 @@ extension LifecycleSimulation {
     private func recordEntries(of persist: Persist, _ process: NodeProcess) {
         if persist.resetTo != nil { process.directory.commands = [:] }
         for entry in persist.entries {
-            // Entries without a command are alike in all histories.
+            // Entries without a command are identical in all histories.
             let command = fnv1a(entry.payload) &+ entry.index.rawValue << 20 &+ entry.term.rawValue
             process.directory.commands[.init(index: entry.index, term: entry.term)] =
                 entry.kind == .command ? command : nil
@@ -170,7 +170,8 @@ extension LifecycleSimulation {
             directory.stamp = stamp
             trace("\(process.summary) has its identity")
         }
-        // An older copy of the same history would break promises, which is the other profiles' subject.
+        // Restoring an older copy of the same history would lose acknowledged data, which the other profiles
+        // test.
         process.machine.oldDirectories.removeAll { $0.stamp.id == stamp.id }
     }
 
@@ -184,7 +185,10 @@ extension LifecycleSimulation {
             process.directory.marker = process.outOfService
         case .diverged:
             guard !process.isCorrupted else { return }
-            fail(Violation(invariant: "D1", details: "the state of \(process.summary) was not altered"))
+            fail(
+                Violation(
+                    invariant: "D1",
+                    details: "\(process.summary) was reported as diverged, but its state was not corrupted"))
         }
     }
 }

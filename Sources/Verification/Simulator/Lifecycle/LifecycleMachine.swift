@@ -18,7 +18,7 @@ final class LifecycleMachine {
     var process: NodeProcess?
     /// Whether the operator has ever started it and not retired it since.
     var isInUse = false
-    /// Grows with each start and stop, which cancels an earlier start.
+    /// Incremented on each start and stop, to cancel an earlier pending start.
     var generation = 0
     /// The member that it is to replace when it joins.
     var replaces: String?
@@ -39,7 +39,7 @@ final class DataDirectory {
     let disk: SimulatedDisk
     /// The member that it belongs to; nil while it is empty.
     var owner: NodeID?
-    /// The reason for being out of service that lasts over restarts.
+    /// The out-of-service reason that persists across restarts.
     var marker: OutOfService?
     /// The most complete stamp that its state has had.
     var stamp = HistoryStamp()
@@ -55,7 +55,7 @@ final class DataDirectory {
 
     init(seed: UInt64) { disk = SimulatedDisk(seed: seed, folders: ["/data"]) }
 
-    /// Whether it holds the first entries of a bootstrap and nothing that says of which.
+    /// Whether it holds the first entries of a bootstrap, but no identity that shows which bootstrap.
     var isAnonymous: Bool { hasDurableEntries && !hasDurableIdentity }
 }
 
@@ -77,7 +77,7 @@ final class NodeProcess {
     private let lock: FolderHolder
 
     var isAlive = true
-    /// Whether its state was altered on purpose.
+    /// Whether its state was corrupted on purpose.
     var isCorrupted = false
     var wakeAt = Instant.never
     /// When it may next propose the format level or the member list.
@@ -86,7 +86,7 @@ final class NodeProcess {
     var peerMachines: [NodeID: Int] = [:]
     /// Peer requests that await their response.
     var held: [UInt64: (call: PeerCall, batch: UInt64)] = [:]
-    /// What to do with the result of each write; the outcome is nil if it failed.
+    /// The completion handler of each write. The outcome is nil if the write failed.
     var writes: [UInt64: (Outcome?) -> Void] = [:]
     /// For each read, the revision that was acknowledged before it began.
     var reads: [UInt64: Revision] = [:]

@@ -24,7 +24,7 @@ public final class LifecycleSimulation {
     var ledger = HistoryLedger()
     var network = LifecycleNetwork()
     var backups: [LifecycleBackup] = []
-    /// The backup of the running restore, if that is to be interrupted.
+    /// The backup of the restore in progress, if that restore will be interrupted.
     var interruptedRestore: Int?
     var isOver = false
     /// Whether the operator has stopped causing faults.
@@ -71,7 +71,7 @@ public final class LifecycleSimulation {
             statistics.events += 1
             action()
         }
-        // Pending actions and requests refer to this object.
+        // Break the reference cycles: pending actions and requests refer to this object.
         queue = EventQueue()
         for machine in machines { machine.process?.forgetRequests() }
         (statistics.runs, statistics.virtualTime) = (1, now.nanoseconds)

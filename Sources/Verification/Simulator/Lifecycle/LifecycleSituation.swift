@@ -1,4 +1,5 @@
-/// What the `lifecycle` profile draws or reaches. Each is counted, so that a gap in coverage is noticed.
+/// A situation that the `lifecycle` profile generates or reaches. Each is counted, to detect gaps in
+/// coverage.
 public enum LifecycleSituation: String, Sendable, CaseIterable {
     case bootstrapOfOne, bootstrapOfThree, firstNodeBootstrapsAgain, foundersBootstrapAgain
     case join, replacement, lostDisk, rejoinFromCheckpoint, voteRegained

@@ -1,12 +1,12 @@
 extension SmallScope {
-    /// One step from a world to the next: what happens to which node. Four bytes, because every state keeps
-    /// the one that led to it.
+    /// A transition between global states: an event and the node that it affects. It is packed into four
+    /// bytes because every state stores the action that led to it.
     struct Action: Equatable {
         enum Kind: UInt32 {
             case deliver, timeout, propose, read, transfer, persisted, crash, checkpoint, fetched, unreachable
             case delay, shorten, isolate, rejoin
 
-            /// Whether a node does this by itself, and need not wait for anything.
+            /// Whether a node can take this action spontaneously.
             var isAct: Bool {
                 switch self {
                 case .deliver, .persisted, .fetched, .delay, .shorten, .isolate, .rejoin: false
@@ -18,17 +18,17 @@ extension SmallScope {
         /// Variants of a step.
         struct Manner: OptionSet {
             let rawValue: UInt32
-            /// The persist that it leads to is not durable at once.
+            /// The resulting persist is not immediately durable.
             static let slow = Manner(rawValue: 1)
-            /// The message arrives when the receiver no longer hears its leader.
+            /// The message arrives after the receiver has lost contact with its leader.
             static let late = Manner(rawValue: 2)
-            /// The message arrives and stays in flight.
+            /// The message is duplicated: it arrives and also stays in flight.
             static let kept = Manner(rawValue: 4)
-            /// The turn goes on with the node's next event.
+            /// The turn continues with the node's next event.
             static let open = Manner(rawValue: 8)
         }
 
-        /// From the highest bit down: kind (4 bits), manner (4), node counted from zero (3), operand (21).
+        /// From the highest bit down: kind (4 bits), variant (4), 0-based node (3), operand (21).
         let code: UInt32
 
         static let operandBits: UInt32 = 21
@@ -41,7 +41,7 @@ extension SmallScope {
                 kind.rawValue << 28 | manner.rawValue << 24 | UInt32(node) << Self.operandBits | operand
         }
 
-        /// The arrival of a message.
+        /// Creates the delivery of a message.
         init(delivering flight: Flight, manner: Manner = []) {
             self.init(.deliver, node: flight.receiver, operand: UInt32(flight.message), manner: manner)
         }
@@ -51,19 +51,19 @@ extension SmallScope {
         var node: Int { Int(code >> Self.operandBits & 7) }
         var operand: UInt32 { code & Self.operandMask }
 
-        /// The same step in another manner.
+        /// Returns the same action with a different variant.
         func inManner(_ manner: Manner) -> Action {
             Action(code: code & ~(15 << 24) | manner.rawValue << 24)
         }
 
-        /// Whether it happens to messages, and the node does not notice.
+        /// Whether the action affects only the network and is invisible to the node.
         var isOfNetwork: Bool { kind.rawValue >= Kind.delay.rawValue }
 
-        /// What the node sees of it.
+        /// The part of the action that the node can observe.
         var event: UInt32 { code & ~(7 << Self.operandBits | Manner.kept.rawValue << 24) }
     }
 
-    /// A message in flight: its number, who sent it to whom, and whether a later one has overtaken it.
+    /// A message in flight: its number, sender and receiver, and whether it is delayed.
     struct Flight: Equatable, Comparable {
         let code: UInt32
 
@@ -71,23 +71,23 @@ extension SmallScope {
 
         init(code: UInt32) { self.code = code }
 
-        /// Nodes counted from zero.
+        /// Node indices are 0-based.
         init(message: Int, from sender: Int, to receiver: Int) {
             let link = UInt32(receiver) << 3 | UInt32(sender)
             code = link << Action.operandBits | UInt32(message)
         }
 
         var message: Int { Int(code & Action.operandMask) }
-        /// The receiver, counted from zero.
+        /// The 0-based index of the receiver.
         var receiver: Int { Int(code >> (Action.operandBits + 3) & 7) }
-        /// The sender, counted from zero.
+        /// The 0-based index of the sender.
         var sender: Int { Int(code >> Action.operandBits & 7) }
-        /// A number for each pair of sender and receiver.
+        /// Identifies the pair of sender and receiver.
         var link: UInt32 { code >> Action.operandBits & 63 }
-        /// Whether it has been overtaken, so that it stands in nobody's way any more.
+        /// Whether the message is delayed, so that it no longer blocks later messages.
         var isLoose: Bool { code & Self.looseBit != 0 }
         var loosened: Flight { Flight(code: code | Self.looseBit) }
-        /// The flight of the same message, loose or not.
+        /// Returns whether both are the same message, delayed or not.
         func isSame(as other: Flight) -> Bool { (code ^ other.code) & ~Self.looseBit == 0 }
 
         static func < (a: Flight, b: Flight) -> Bool { a.code < b.code }

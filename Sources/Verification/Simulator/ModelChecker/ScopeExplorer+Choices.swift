@@ -1,12 +1,12 @@
 import Consensus
 import Primitives
 
-// What may happen next in a world, in a fixed order.
+// Enumerates the actions enabled in a state, in a fixed order.
 
 extension SmallScope.Explorer {
     private typealias Action = SmallScope.Action
 
-    /// The steps that nodes take by themselves.
+    /// Tries the steps that do not deliver a message.
     mutating func chooseNodeSteps(_ world: SmallScope.World, from state: Int) {
         let isHasty = world.network.queued > 0 && bounds.haste != nil
         let mayAct = !isHasty || mayFail(.haste, bounds.haste ?? 0, world.ghost)
@@ -48,7 +48,7 @@ extension SmallScope.Explorer {
         return summary.term < bounds.terms && ghost.spent(.timeouts) < bounds.timeouts
     }
 
-    /// Whether one more thing may go wrong, besides what the step costs anyway.
+    /// Returns whether the bounds allow one more fault, on top of the step's own cost.
     private func mayFail(
         _ budget: SmallScope.Ghost.Budget, _ bound: Int, _ ghost: SmallScope.Ghost, besides others: Int = 0
     ) -> Bool {
@@ -73,7 +73,7 @@ extension SmallScope.Explorer {
         }
     }
 
-    /// The arrival of each message in flight, now or late, for the last time or not; and its delay.
+    /// Tries each in-flight message: delivered on time or late, duplicated, delayed or shortened.
     mutating func chooseArrivals(_ world: SmallScope.World, from state: Int) {
         let ghost = world.ghost
         let mayDelay = bounds.order != .any && mayFail(.delays, bounds.delays, ghost)
@@ -99,7 +99,7 @@ extension SmallScope.Explorer {
         }
     }
 
-    /// Takes a step in all manners that the bounds allow. Returns whether it led anywhere.
+    /// Tries an action in every variant that the bounds allow. Returns whether it was enabled.
     @discardableResult
     private mutating func attemptAll(
         _ action: SmallScope.Action, _ world: SmallScope.World, from state: Int
@@ -108,7 +108,7 @@ extension SmallScope.Explorer {
         let ghost = world.ghost
         let member = world.members[action.node]
         let summary = summaries[Int(member)]
-        // The step itself may have used up the last of the faults.
+        // The step itself may have used the last allowed fault.
         guard change.ghost.faults < bounds.faults else { return true }
         if ghost.spent(.slowPersists) < bounds.slowPersists, !summary.isPending || action.kind == .persisted,
             outcome(member, action).hasWritten

@@ -1,17 +1,17 @@
 import Consensus
 import Primitives
 
-// What one step changes in a world.
+// Computes the effect of one step on the global state.
 
 extension SmallScope.Explorer {
-    /// The number of a node's state.
+    /// Interns a node state and returns its number.
     mutating func number(of member: SmallScope.Member) -> Int {
         let (number, isNew) = members.number(of: member) { $0.feed(&$1) }
         if isNew { summaries.append(SmallScope.Summary(member)) }
         return number
     }
 
-    /// The place in the network of a message.
+    /// Interns a message and returns its in-flight representation.
     private mutating func flight(of message: Message) -> SmallScope.Flight {
         let (number, isNew) = messages.number(of: message) { $0.feed(&$1) }
         if isNew {
@@ -22,7 +22,7 @@ extension SmallScope.Explorer {
             message: number, from: Int(message.from.rawValue) - 1, to: Int(message.to.rawValue) - 1)
     }
 
-    /// Lets the core take the step, and remembers what comes of it.
+    /// Runs the step on the Raft core and caches the outcome.
     private mutating func run(_ member: UInt32, _ action: SmallScope.Action) -> Int {
         beforeRun?(expanded, action.code)
         let message = action.kind == .deliver ? messages[Int(action.operand)] : nil
@@ -46,14 +46,14 @@ extension SmallScope.Explorer {
         }
     }
 
-    /// What comes of a step of the node state `member`.
+    /// Returns the outcome of an action in the node state `member`.
     mutating func outcome(_ member: UInt32, _ action: SmallScope.Action) -> SmallScope.Outcome {
         let place = outcomes.find(member, action.event) ?? run(member, action)
         return outcomes.outcomes[place]
     }
 
-    /// Works out what `action` changes in `world`, as `change`. Returns false if that is nothing, or beyond
-    /// the bounds.
+    /// Computes the effect of `action` on `world` and stores it in `change`. Returns false if there is no
+    /// effect or it exceeds the bounds.
     mutating func evaluate(_ world: SmallScope.World, _ action: SmallScope.Action) -> Bool {
         let node = action.node
         let old = world.members[node]
@@ -75,8 +75,8 @@ extension SmallScope.Explorer {
         let arriving = place.map { world.network.flights[$0] }
         collectSends(world, arriving, isKept: isKept, outcome)
         if outcome.member == old && change.added.isEmpty && outcome.answers < 0 {
-            // A message that changes nothing makes way for what waits for it. Else it may as well never
-            // arrive.
+            // A no-op message matters only if it unblocks something. Otherwise it is equivalent to a lost
+            // message.
             guard let place, place < world.network.queued, !change.removed.isEmpty,
                 bounds.haste != nil || world.network.isAwaited(place)
             else { return false }
@@ -85,7 +85,7 @@ extension SmallScope.Explorer {
         change.network.become(world.network)
         for flight in change.removed { change.network.remove(flight) }
         for flight in change.added { change.network.add(flight) }
-        // The copy of a message comes when it likes.
+        // The duplicate may arrive at any time.
         if isKept, let arriving, bounds.order != .any { change.network.delay(arriving) }
         count(action, summaries[Int(old)], isHasty: world.network.queued > 0 && action.kind.isAct)
         remember(action, outcome)
@@ -93,7 +93,7 @@ extension SmallScope.Explorer {
         return true
     }
 
-    /// What happens to messages on their way.
+    /// Evaluates an action that affects only the network.
     private mutating func evaluateOnWay(_ world: SmallScope.World, _ action: SmallScope.Action) -> Bool {
         change.member = world.members[action.node]
         change.network.become(world.network)
@@ -121,7 +121,7 @@ extension SmallScope.Explorer {
         return true
     }
 
-    /// The messages that would have to cross the partition are lost, unless they were delayed.
+    /// Drops the messages that would cross the partition, unless they are delayed.
     private mutating func dropCut(_ world: SmallScope.World) {
         for flight in world.network.flights.prefix(world.network.queued) where isCut(flight, change.ghost) {
             change.removed.append(flight)
@@ -129,7 +129,7 @@ extension SmallScope.Explorer {
         }
     }
 
-    /// An append loses its last entry.
+    /// Removes the last entry from an in-flight append.
     private mutating func shorten(_ flight: SmallScope.Flight) -> Bool {
         var message = messages[flight.message]
         guard case .append(var append) = message.body, !append.entries.isEmpty else { return false }
@@ -143,7 +143,7 @@ extension SmallScope.Explorer {
         return true
     }
 
-    /// What is put in flight, and the message that is taken out because it arrives.
+    /// Collects the messages that the step sends and the one that it consumes.
     private mutating func collectSends(
         _ world: SmallScope.World, _ arriving: SmallScope.Flight?, isKept: Bool, _ outcome: SmallScope.Outcome
     ) {
@@ -171,8 +171,8 @@ extension SmallScope.Explorer {
         ghost.isIsolated(flight.sender) != ghost.isIsolated(flight.receiver)
     }
 
-    /// Takes out of flight what can't matter to the node any more. Returns false if the step kept such a
-    /// message in flight.
+    /// Removes in-flight messages that can no longer affect the node. Returns false if the step duplicated
+    /// such a message.
     private mutating func collectOver(
         _ world: SmallScope.World, _ arriving: SmallScope.Flight?, isKept: Bool
     ) -> Bool {
@@ -189,17 +189,17 @@ extension SmallScope.Explorer {
         return true
     }
 
-    /// A message that is over must change nothing, nor be answered.
+    /// Checks that an obsolete message would change nothing and get no response.
     private mutating func checkSilence(of member: UInt32, at flight: SmallScope.Flight) {
         guard !summaries[Int(member)].isMidTurn else { return }
         let outcome = outcome(member, SmallScope.Action(delivering: flight))
         guard outcome.member != member || outcome.sendCount > 0 || outcome.answers >= 0 else { return }
         change.breach = SmallScope.Breach(
             invariant: "late answers",
-            text: "\(members[Int(member)].raft) heeds \(messages[flight.message]), which is over")
+            text: "\(members[Int(member)].raft) reacts to the obsolete \(messages[flight.message])")
     }
 
-    /// Brings the memory up to date.
+    /// Updates the ghost state.
     private mutating func remember(_ action: SmallScope.Action, _ outcome: SmallScope.Outcome) {
         let node = action.node
         if action.kind == .crash { change.ghost.closeReads(of: node) }
@@ -241,10 +241,10 @@ extension SmallScope.Explorer {
     }
 }
 
-// MARK: Worlds
+// MARK: Global states
 
 extension SmallScope.Explorer {
-    /// Makes `change` true.
+    /// Applies `change` to `world`.
     mutating func apply(to world: inout SmallScope.World) {
         addUp(world) { half, sum in world.sums[half] = sum }
         world.members[change.node] = change.member
@@ -254,14 +254,14 @@ extension SmallScope.Explorer {
         change.ghost.digests(bounds.nodes, under: names, into: &world.ghostSums)
     }
 
-    /// A message is lost.
+    /// Drops an in-flight message.
     mutating func drop(_ flight: SmallScope.Flight, from world: inout SmallScope.World) {
         let stride = messages.stride
         for half in 0..<stride { world.sums[half] &-= messages.digests[flight.message * stride + half] }
         world.network.remove(flight)
     }
 
-    /// The digest of a world: the least of those under all names.
+    /// Returns the canonical digest of a state: the minimum over all node permutations.
     mutating func digest(of world: SmallScope.World) -> StateDigest {
         prepareOrder(of: world.network)
         var least = StateDigest(high: .max, low: .max)
@@ -274,7 +274,7 @@ extension SmallScope.Explorer {
         return least
     }
 
-    /// The digest of the world that `change` makes of `world`.
+    /// Returns the digest of `world` with `change` applied.
     mutating func changedDigest(of world: SmallScope.World) -> StateDigest {
         prepareOrder(of: change.network)
         if change.isGhostChanged {
@@ -294,7 +294,7 @@ extension SmallScope.Explorer {
         return least
     }
 
-    /// The sums of the world that `change` makes of `world`, half by half.
+    /// Computes the digest sums of `world` with `change` applied, one 64-bit half at a time.
     private func addUp(_ world: SmallScope.World, _ take: (Int, UInt64) -> Void) {
         let stride = members.stride
         let old = Int(world.members[change.node]) * stride
@@ -307,8 +307,8 @@ extension SmallScope.Explorer {
         }
     }
 
-    /// What the order of messages adds to the digests: something for each that follows another in its line,
-    /// and for each that was delayed.
+    /// Computes the digest terms for message order: one for each message queued behind another, and one for
+    /// each delayed message.
     private mutating func prepareOrder(of network: SmallScope.Network) {
         guard bounds.order != .any else { return }
         for half in order.indices { order[half] = 0 }

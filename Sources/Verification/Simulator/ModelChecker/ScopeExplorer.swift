@@ -2,13 +2,12 @@ import Consensus
 import Primitives
 
 extension SmallScope {
-    /// The search itself. States are numbered in the order in which they are found, and of each only its
-    /// digest, its parent and the step from there are kept: 24 bytes and the room in the table. A state is
-    /// made again by the steps that led to it; since those of one depth come in the order of their parents,
-    /// that is little more than one step for each state.
+    /// The breadth-first search. States are numbered in discovery order. Only each state's digest, parent and
+    /// action are stored: 24 bytes plus hash table overhead. A state is rebuilt by replaying its path. States
+    /// at one depth are ordered by parent, so this costs little more than one step per state.
     struct Explorer: ~Copyable {
         let bounds: Bounds
-        /// The names under which states count as equal; the first are the nodes' own.
+        /// The node permutations used for symmetry reduction, starting with the identity.
         let names: [UInt64]
         var members: Catalogue<Member>
         var summaries: [Summary] = []
@@ -17,18 +16,18 @@ extension SmallScope {
         var outcomes = OutcomeTable()
 
         private var visited = VisitedSet()
-        /// The state that each state was found from, and by which step.
+        /// Each state's parent, and the action that led from it.
         private(set) var parents: [UInt32] = []
         private(set) var actions: [UInt32] = []
-        /// The steps before the first state, if the start is given.
+        /// The setup steps before the initial state, if any.
         private(set) var prelude: [Action] = []
-        /// The worlds from the first state to the one being expanded.
+        /// The states on the path from the initial state to the one being expanded.
         private var path: [(state: Int, world: World)] = []
-        /// The nodes of the world being expanded.
+        /// The node summaries of the state being expanded.
         private var scene: [Summary] = []
-        /// The outcome of the last step taken, here to spare an allocation each time.
+        /// The effect of the last step, stored here to avoid an allocation per step.
         var change: Change
-        /// Room for digests, likewise.
+        /// Reusable scratch space for digests.
         var order: [UInt64] = []
         var newGhostSums: [UInt64] = []
 
@@ -36,10 +35,9 @@ extension SmallScope {
         private(set) var expanded = 0
         var transitions = 0
         private(set) var violation: (state: Int, action: Action?, breach: Breach)?
-        /// A further check of each new world, for tests.
+        /// An extra check of each new state, for tests.
         var furtherCheck: ((borrowing WorldView) -> String?)?
-        /// Told before the core runs: the state and the step from there. If the core stops the process, these
-        /// are the last words.
+        /// Called with the state and the step before the core runs, so that a trap in the core can be traced.
         var beforeRun: ((_ state: Int, _ step: UInt32) -> Void)?
 
         init(_ bounds: Bounds, _ search: Search = Search()) {
@@ -56,7 +54,7 @@ extension SmallScope {
 
         var states: Int { parents.count }
 
-        /// All ways to name the nodes, their own first.
+        /// Returns all permutations of the node ids, starting with the identity.
         private static func names(of count: Int, merging: Bool) -> [UInt64] {
             guard merging && count <= 4 else { return [StateHasher.ownNames] }
             var result: [UInt64] = []
@@ -80,7 +78,7 @@ extension SmallScope {
 // MARK: The search
 
 extension SmallScope.Explorer {
-    /// The first state.
+    /// Creates the initial state.
     private mutating func prepare() {
         var world = SmallScope.World(bounds.order)
         for node in 1...UInt64(bounds.nodes) {
@@ -100,7 +98,7 @@ extension SmallScope.Explorer {
         path = [(0, world)]
     }
 
-    /// Lets node 1 win an election and all messages arrive in order, until nothing is in flight.
+    /// Elects node 1 and delivers all messages in order until none is in flight.
     private mutating func elect(_ world: inout SmallScope.World) {
         func take(_ action: SmallScope.Action, _ explorer: inout SmallScope.Explorer) -> Bool {
             guard explorer.evaluate(world, action) else { return false }
@@ -112,15 +110,15 @@ extension SmallScope.Explorer {
         _ = take(SmallScope.Action(.timeout, node: 0), &self)
         while let flight = world.network.flights.first, violation == nil {
             guard !take(SmallScope.Action(delivering: flight), &self) else { continue }
-            // It changes nothing, so it may as well be lost.
+            // The message has no effect, so drop it.
             drop(flight, from: &world)
         }
         world.ghost.forgetSpending()
         world.ghost.digests(bounds.nodes, under: names, into: &world.ghostSums)
     }
 
-    /// Expands states until there are none left, one breaks an invariant, `limit` of them are known, they
-    /// take more than `bytes`, or `goesOn` says no; it is asked every few thousand states.
+    /// Expands states until none remain, an invariant fails, `limit` states are known, memory exceeds
+    /// `bytes`, or the callback returns false. The callback runs every few thousand states.
     mutating func run(
         states limit: Int, bytes: Int, _ goesOn: (SmallScope.Progress) -> Bool
     ) -> SmallScope.Ending {
@@ -144,7 +142,7 @@ extension SmallScope.Explorer {
         return .violation
     }
 
-    /// Makes the world of `state` again, at the end of the path.
+    /// Rebuilds the global state numbered `state` at the end of the path.
     private mutating func visit(_ state: Int) {
         var steps: [(state: Int, action: SmallScope.Action)] = []
         var ancestor = state
@@ -177,7 +175,7 @@ extension SmallScope.Explorer {
         swap(&world, &path[depth].world)
     }
 
-    /// Takes a step and notes the state that it leads to, if that is new. Returns whether it led anywhere.
+    /// Takes a step and records the resulting state if it is new. Returns whether the step was enabled.
     @discardableResult
     mutating func attempt(_ action: SmallScope.Action, in world: SmallScope.World, from state: Int) -> Bool {
         guard violation == nil else { return false }
@@ -212,7 +210,7 @@ extension SmallScope.Explorer {
         }
     }
 
-    /// The steps from the first state to `state`.
+    /// Returns the steps from the initial state to `state`.
     func steps(to state: Int) -> [SmallScope.Action] {
         var result: [SmallScope.Action] = []
         var ancestor = state
@@ -223,7 +221,7 @@ extension SmallScope.Explorer {
         return result.reversed()
     }
 
-    /// Roughly how many bytes the search holds: a number that depends on nothing but what was found.
+    /// A deterministic estimate of the search's memory use in bytes.
     var bytes: Int {
         let perMember = 8 * members.stride + 2500
         return visited.bytes + 12 * states + 60 * outcomes.count + perMember * members.count

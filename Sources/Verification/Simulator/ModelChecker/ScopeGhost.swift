@@ -1,16 +1,16 @@
 import Consensus
 
 extension SmallScope {
-    /// What a world remembers of its past: what it takes to judge later steps, and how much of the bounds has
-    /// been used. Part of the state.
+    /// The ghost state: the history needed to check later steps, and how much of each bound is used. It is
+    /// part of the global state.
     struct Ghost: Equatable {
-        /// What is counted against the bounds.
+        /// The quantities that the bounds limit.
         enum Budget: UInt64, CaseIterable {
             case entries, timeouts, heartbeats, reads, transfers, checkpoints
             case crashes, duplicates, delays, shortened, partitions, haste, slowPersists, sharedTurns
             case unreachables
 
-            /// What counts as something going wrong.
+            /// The budgets that count as faults.
             static let faults: [Budget] = [
                 .crashes, .duplicates, .delays, .shortened, .partitions, .haste, .slowPersists, .sharedTurns,
                 .unreachables,
@@ -20,17 +20,17 @@ extension SmallScope {
         /// Every entry that was ever committed.
         private(set) var ledger = Packed()
         private(set) var ledgerCount = 0
-        /// For each entry of the ledger, the term of the leader that committed it.
+        /// For each committed entry, the term of the leader that committed it.
         private(set) var commitTerms = Packed()
-        /// Four bits for each term: who was elected in it.
+        /// The elected node, in four bits per term.
         private var leaders: UInt64 = 0
         /// Four bits for each budget.
         private var spent: UInt64 = 0
-        /// Eight bits for each read that is open: where it was asked (3, from 1) and how long the ledger was
-        /// then (5).
+        /// Eight bits per pending read: its 1-based node (3 bits) and the committed log's length when it
+        /// began (5 bits).
         private var reads: UInt64 = 0
 
-        /// A bit for each node: whether it is on the other side of a partition.
+        /// One bit per node, set if the node is on the far side of the partition.
         private var isolated: UInt64 = 0
 
         func isIsolated(_ node: Int) -> Bool { isolated >> UInt64(node) & 1 == 1 }
@@ -40,7 +40,7 @@ extension SmallScope {
         func spent(_ budget: Budget) -> Int { Int(spent >> (4 * budget.rawValue) & 15) }
         mutating func spend(_ budget: Budget) { spent += 1 << (4 * budget.rawValue) }
 
-        /// How many things have gone wrong.
+        /// The number of faults so far.
         var faults: Int {
             var sum = 0
             for budget in Budget.faults {
@@ -49,15 +49,15 @@ extension SmallScope {
             return sum
         }
 
-        /// Forgets what was used, at the end of a start that is given.
+        /// Resets the budgets after the setup steps.
         mutating func forgetSpending() { spent = 0 }
     }
 }
 
-// MARK: What happened
+// MARK: History
 
 extension SmallScope.Ghost {
-    /// The node that was elected in `term`, counted from 1; zero if none was.
+    /// Returns the 1-based node elected in `term`, or zero if there is none.
     func leader(of term: Int) -> Int { Int(leaders >> UInt64(4 * term) & 15) }
 
     mutating func noteLeader(_ node: Int, of term: Int) { leaders |= UInt64(node) << UInt64(4 * term) }
@@ -68,19 +68,19 @@ extension SmallScope.Ghost {
         commitTerms.set(UInt8(truncatingIfNeeded: term), at: ledgerCount)
     }
 
-    /// A read begins at `node`, counted from zero.
+    /// Records that a read began at `node` (0-based).
     mutating func openRead(_ token: Int, at node: Int) {
         reads |= UInt64(node + 1 | ledgerCount << 3) << UInt64(8 * token)
     }
 
     func isOpen(_ token: Int) -> Bool { reads >> UInt64(8 * token) & 7 != 0 }
 
-    /// How long the ledger was when the read began.
+    /// Returns the length of the committed log when the read began.
     func ledgerCount(atStartOf token: Int) -> Int { Int(reads >> UInt64(8 * token + 3) & 31) }
 
     mutating func closeRead(_ token: Int) { reads &= ~(0xff << UInt64(8 * token)) }
 
-    /// The reads asked of a node go with it.
+    /// Discards the pending reads of a crashed node.
     mutating func closeReads(of node: Int) {
         for token in 0..<8 where Int(reads >> UInt64(8 * token) & 7) == node + 1 { closeRead(token) }
     }
@@ -89,7 +89,7 @@ extension SmallScope.Ghost {
 // MARK: Digest
 
 extension SmallScope.Ghost {
-    /// The digests under all `names`, in order, put into `digests` half by half.
+    /// Stores the digest under each permutation in `digests`, as pairs of 64-bit halves.
     func digests(_ nodes: Int, under names: [UInt64], into digests: inout [UInt64]) {
         var common = StateHasher()
         common.feed(UInt64(truncatingIfNeeded: ledger.bits))
@@ -104,7 +104,7 @@ extension SmallScope.Ghost {
             digests.append(shared.high)
             digests.append(shared.low)
         }
-        // What belongs to a node, under each name that it may be given.
+        // Add each node's state under every id that it can be permuted to.
         for node in 0..<nodes {
             let (history, open) = words(of: node)
             if history == 0 && open == 0 { continue }
@@ -123,7 +123,7 @@ extension SmallScope.Ghost {
         }
     }
 
-    /// A node's share: the terms it led and its side of a partition; and its open reads.
+    /// Returns two words for a node: the terms that it led with its partition side, and its pending reads.
     private func words(of node: Int) -> (UInt64, UInt64) {
         var history: UInt64 = isIsolated(node) ? 1 : 0
         for term in 1..<16 where leader(of: term) == node + 1 { history |= 1 << UInt64(term) }

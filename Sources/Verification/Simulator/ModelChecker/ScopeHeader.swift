@@ -1,11 +1,11 @@
 import Consensus
 import Primitives
 
-// Answers that can't make a difference any more are taken out of flight, since otherwise every state would
-// come in many forms that behave the same.
+// Responses that can no longer have an effect are removed from the network. Otherwise each state would have
+// many equivalent variants.
 
 extension SmallScope {
-    /// What decides whether a message in flight still matters.
+    /// The fields that determine whether an in-flight message still matters.
     struct Header {
         enum Kind: UInt8 { case other, vote, preVoteGrant, report, preVoteRefusal, readAnswer }
 
@@ -35,15 +35,16 @@ extension SmallScope {
             self.hasEntries = hasEntries
         }
 
-        /// Whether the message can never matter again to its receiver, whatever happens to it: its term, or
-        /// what it answers, is over there durably, so not even a crash brings it back.
+        /// Returns whether the message can never affect its receiver again. The receiver has durably moved
+        /// past its term or request, so not even a crash makes it relevant.
         func isOver(for node: Summary) -> Bool {
             switch kind {
             case .other: false
             case .preVoteRefusal, .readAnswer: term < node.durableTerm
             case .preVoteGrant: term <= node.durableTerm
             case .vote, .report:
-                // A candidate of the term still counts votes; a leader of the term, reports.
+                // In the same term, a candidate still counts votes and a leader still counts
+                // acknowledgements.
                 term < node.durableTerm
                     || (term == node.durableTerm && term == node.term && !mayCount(node.role))
             }

@@ -2,22 +2,21 @@ import Consensus
 import Primitives
 
 extension SmallScope {
-    /// One node with its owner and its disk.
+    /// One node: the Raft core, its host and its disk.
     struct Member {
         var raft: Raft
         /// The node's own clock.
         var now = Instant.zero
-        /// What a crash leaves.
+        /// The durable state, which survives a crash.
         var disk: Platter
-        /// What the owner has handed to the disk, durable or not.
+        /// The log as submitted to the disk, durable or not.
         var written: Tape
-        /// Handed to the disk and not yet durable, oldest first.
+        /// The persists that are not yet durable, oldest first.
         var pending: [Persist] = []
-        /// Said in a turn that goes on.
+        /// The messages held until the current turn ends.
         var held: [Message] = []
-        /// Whether a turn goes on.
         var isMidTurn = false
-        /// How often the node has started.
+        /// The number of restarts.
         var starts: UInt64 = 0
 
         init(founding id: NodeID, _ bounds: Bounds) {
@@ -28,11 +27,11 @@ extension SmallScope {
             raft = Member.start(disk, Member.options(id, bounds), seed: 0)
         }
 
-        /// After so long a silence of its leader a node no longer refuses to vote.
+        /// How long a node must go without hearing from its leader before it grants votes.
         static let silence = Instant.Span.milliseconds(11)
 
-        /// Fixed times, of which only the order matters: a leader steps down at the second heartbeat after
-        /// the last answer.
+        /// Returns options with fixed timeouts, of which only the order matters. A leader steps down at the
+        /// second heartbeat after the last response.
         static func options(_ id: NodeID, _ bounds: Bounds) -> Raft.Options {
             let single = Instant.Span(nanoseconds: 1)
             var options = Raft.Options(id: id)
@@ -44,14 +43,14 @@ extension SmallScope {
             return options
         }
 
-        /// The seed only decides where a follower's request numbers begin.
+        /// The seed determines only the first of a follower's request numbers.
         static func start(_ disk: Platter, _ options: Raft.Options, seed: UInt64) -> Raft {
             let restored = Raft.Restored(
                 hardState: disk.hardState, snapshot: disk.snapshot, log: disk.tape.terms)
             return Raft(options: options, restored: restored, seed: seed, now: .zero)
         }
 
-        /// Feeds all that decides what the node will do.
+        /// Hashes all state that affects the node's future behavior.
         func feed(_ hasher: inout StateHasher) {
             raft.feed(&hasher, relativeTo: now)
             disk.feed(&hasher)
@@ -66,13 +65,13 @@ extension SmallScope {
 
     /// A log with its entries.
     struct Tape {
-        /// The position before the first of the entries.
+        /// The position before the first entry.
         var base = LogPosition.origin
         var entries: [Entry] = []
 
         var lastIndex: LogIndex { base.index + UInt64(entries.count) }
 
-        /// Its terms, as a restart finds them.
+        /// The log's terms, as a restart would recover them.
         var terms: LogTerms {
             var terms = LogTerms(after: base)
             for entry in entries { terms.append(term: entry.term) }
@@ -85,7 +84,7 @@ extension SmallScope {
             return entries[Int(index - base.index) - 1].term
         }
 
-        /// The entries of a range that it holds.
+        /// Returns the entries in `range`, or none if the log lacks any of them.
         func entries(in range: Range<LogIndex>) -> [Entry] {
             guard !range.isEmpty, range.lowerBound > base.index, range.upperBound <= lastIndex.next else {
                 return []
@@ -94,7 +93,7 @@ extension SmallScope {
             return Array(entries[first..<first + Int(range.upperBound - range.lowerBound)])
         }
 
-        /// Does what a persist says; false if that would leave a gap.
+        /// Applies a persist. Returns false if that would leave a gap.
         mutating func write(_ persist: Persist) -> Bool {
             if let position = persist.resetTo {
                 base = position
@@ -121,14 +120,13 @@ extension SmallScope {
         }
     }
 
-    /// What is durable on one node.
+    /// The durable state of one node.
     struct Platter {
         var hardState = HardState()
         var snapshot: SnapshotReference
         var tape = Tape()
 
-        /// As the rule in `Raft.Restored` says: a log that does not hold the snapshot's position does not
-        /// count.
+        /// Discards a log that does not contain the snapshot's position, as `Raft.Restored` requires.
         mutating func recover() {
             if tape.term(at: snapshot.position.index) != snapshot.position.term {
                 tape = Tape(base: snapshot.position)
@@ -146,7 +144,7 @@ extension SmallScope {
 }
 
 extension Persist {
-    /// Feeds what is to be written and said; the number is of no meaning.
+    /// Hashes the data to write and the messages to send, but not the sequence number.
     fileprivate func feed(_ hasher: inout StateHasher) {
         hasher.feed(hardState == nil)
         if let hardState {

@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 
 extension SmallScope {
-    /// Up to sixteen entries in one number, a byte each, the first entry lowest: five bits of term, and the
-    /// kind above them.
+    /// Up to sixteen entries packed into one integer, one byte each, with the first entry lowest. Each byte
+    /// holds the term in its low five bits and the kind above.
     struct Packed: Equatable {
         var bits: UInt128 = 0
 
@@ -43,14 +43,14 @@ extension SmallScope {
         }
     }
 
-    /// What the checks and the search need to know of a node, at hand without its `Raft`.
+    /// The parts of a node's state that the checks and the search need, extracted from its `Raft`.
     struct Summary {
         let role: Role
         let term: Int
         let durableTerm: Int
         let durableVote: Int
         let commit: Int
-        /// The last index that is only in the checkpoint, and the last of the log.
+        /// The last compacted index, and the last index of the log.
         let base: Int
         let last: Int
         let baseTerm: Int
@@ -65,7 +65,7 @@ extension SmallScope {
         let isFetching: Bool
         let knowsLeader: Bool
         let hearsLeader: Bool
-        /// For each node, counted from zero, a byte: the index that this leader takes for durable there.
+        /// The leader's match index for each 0-based node, one byte each.
         private let matches: UInt64
 
         init(_ member: Member) {
@@ -78,7 +78,7 @@ extension SmallScope {
             baseTerm = Int(member.written.base.term.rawValue)
             last = Int(member.written.lastIndex.rawValue)
             log = Packed(member.written)
-            // A checkpoint whose log is not there yet counts when the node starts again.
+            // After a restart, a checkpoint counts even if the log has not been reset to it yet.
             var recovered = member.disk
             recovered.recover()
             durableBase = Int(max(recovered.tape.base.index, recovered.snapshot.position.index).rawValue)
@@ -98,10 +98,10 @@ extension SmallScope {
             self.matches = matches
         }
 
-        /// Up to where this leader takes the log of `node`, counted from zero, to be the same and durable.
+        /// Returns the leader's match index for `node` (0-based).
         func match(_ node: Int) -> Int { Int(matches >> UInt64(8 * node) & 0xff) }
 
-        /// Whether all of the ledger up to `count` is durable here.
+        /// Returns whether the first `count` committed entries are durable on this node.
         func holdsDurably(_ ledger: Packed, upTo count: Int) -> Bool {
             durableLast >= count && durableLog.agrees(with: ledger, after: durableBase, upTo: count)
         }

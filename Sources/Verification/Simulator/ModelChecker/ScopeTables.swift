@@ -2,11 +2,11 @@ import Consensus
 import Primitives
 
 extension SmallScope {
-    /// Things that are given numbers in the order in which they are first seen, with their digests under each
-    /// set of names.
+    /// Interns items, numbering them in order of first appearance and storing their digest under each node
+    /// permutation.
     struct Catalogue<Item> {
         private(set) var items: [Item] = []
-        /// For each item, the digest under each set of names, half by half.
+        /// Each item's digest under each permutation, as pairs of 64-bit halves.
         private(set) var digests: [UInt64] = []
         private var numbers: [StateDigest: UInt32] = [:]
         private let names: [UInt64]
@@ -15,7 +15,7 @@ extension SmallScope {
 
         var count: Int { items.count }
         subscript(_ number: Int) -> Item { items[number] }
-        /// How many halves of digests each item has.
+        /// The number of digest halves per item.
         var stride: Int { 2 * names.count }
 
         /// The number of `item`, and whether it is new.
@@ -40,17 +40,17 @@ extension SmallScope {
         }
     }
 
-    /// What comes of a step of one node, remembered so that the core runs once for each node state and event.
+    /// The result of one node's step, cached so that the core runs once per node state and event.
     struct Outcome {
-        /// The number of the node's state after it.
+        /// The number of the node's resulting state.
         let member: UInt32
-        /// Where its messages begin in the list of all, and how many there are.
+        /// The offset and count of the step's messages in the shared list.
         let firstSend: UInt32
         let sendCount: UInt16
         let isOutOfBounds: Bool
         let hasWritten: Bool
         let isElected: Bool
-        /// Where answers of reads, or a breach, are kept; -1 if there are none.
+        /// The indices of the step's read results and invariant failure, or -1 if there are none.
         let answers: Int32
         let breach: Int32
     }
@@ -71,7 +71,7 @@ extension SmallScope {
             return Int(truncatingIfNeeded: product.high ^ product.low)
         }
 
-        /// The outcome of `event` in the node state `member`, if it was found out before.
+        /// Returns the index of the cached outcome of `event` in the node state `member`, if any.
         func find(_ member: UInt32, _ event: UInt32) -> Int? {
             let key = UInt64(member) << 32 | UInt64(event)
             let mask = keys.count - 1

@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 
 extension SmallScope.Explorer {
-    /// The violation with the steps that lead to it; nil if there is none.
+    /// Returns the violation with its trace, or nil if there is none.
     mutating func describeViolation() -> SmallScope.Violation? {
         guard let violation else { return nil }
         var actions = prelude + steps(to: violation.state)
@@ -12,7 +12,7 @@ extension SmallScope.Explorer {
             depth: actions.count - prelude.count, trace: trace(actions))
     }
 
-    /// Words for each of the steps, and for what each node that it changes has become.
+    /// Describes each step and the resulting state of the node that it changed.
     mutating func trace(_ actions: [SmallScope.Action]) -> [String] {
         var lines: [String] = []
         var states: [UInt32] = []
@@ -52,24 +52,24 @@ extension SmallScope.Explorer {
         switch action.kind {
         case .deliver:
             text = "\(node) receives \(messages[Int(action.operand)].scopeText)"
-            if manner.contains(.late) { text += ", having not heard its leader for long" }
+            if manner.contains(.late) { text += ", after losing contact with its leader" }
             if manner.contains(.kept) { text += "; a copy stays in flight" }
         case .timeout: text = "\(node) has a timeout"
         case .propose: text = "\(node) is asked to append a command"
         case .read: text = "\(node) is asked for read \(action.operand)"
-        case .transfer: text = "\(node) is asked to hand over to node \(action.operand + 1)"
-        case .persisted: text = "\(node)'s disk has done the oldest write"
-        case .crash: text = "\(node) crashes and starts again"
-        case .checkpoint: text = "\(node) replaces its log by a checkpoint up to its commit index"
+        case .transfer: text = "\(node) is asked to transfer leadership to node \(action.operand + 1)"
+        case .persisted: text = "\(node)'s disk completes the oldest write"
+        case .crash: text = "\(node) crashes and restarts"
+        case .checkpoint: text = "\(node) compacts its log into a checkpoint at its commit index"
         case .fetched: text = "\(node) has fetched a checkpoint"
         case .delay: text = "\(messages[Int(action.operand)].scopeText) is delayed"
         case .shorten: text = "\(messages[Int(action.operand)].scopeText) loses its last entry"
         case .isolate: text = "\(node) goes to the other side of a partition"
-        case .rejoin: text = "\(node) comes back from the other side"
+        case .rejoin: text = "\(node) rejoins from the other side"
         case .unreachable: text = "\(node) can't reach node \(action.operand + 1)"
         }
-        if manner.contains(.slow) { text += "; the disk is slow with what that writes" }
-        if manner.contains(.open) { text += "; the turn goes on" }
+        if manner.contains(.slow) { text += "; the resulting disk write is slow" }
+        if manner.contains(.open) { text += "; the turn continues" }
         return text
     }
 
@@ -89,7 +89,7 @@ extension SmallScope.Explorer {
 }
 
 extension Message {
-    /// The message in a few words, as in `append 1→2 t1: after 0@0, 1@1, commit 0`.
+    /// A short description, such as `append 1→2 t1: after 0@0, 1@1, commit 0`.
     fileprivate var scopeText: String {
         let route = "\(from)→\(to) t\(term)"
         switch body {
@@ -99,15 +99,15 @@ extension Message {
             return "append \(route): \(list), commit \(append.commit)"
         case .appendResponse(let response):
             switch response.outcome {
-            case .matched(let index): return "append answer \(route): matches up to \(index)"
+            case .matched(let index): return "append response \(route): matches up to \(index)"
             case .rejected(let hint, let last):
                 return
-                    "append answer \(route): no match at \(response.previous), perhaps at \(hint), "
+                    "append response \(route): no match at \(response.previous), perhaps at \(hint), "
                     + "ends at \(last)"
             }
         case .heartbeat(let heartbeat):
             return "heartbeat \(route): commit \(heartbeat.commit), round \(heartbeat.round)"
-        case .heartbeatResponse(let round): return "heartbeat answer \(route): round \(round)"
+        case .heartbeatResponse(let round): return "heartbeat response \(route): round \(round)"
         case .voteRequest(let request):
             let kind = request.isPreVote ? "pre-vote" : request.isTransfer ? "transfer vote" : "vote"
             return "\(kind) request \(route): log ends at \(request.last)"
@@ -115,9 +115,9 @@ extension Message {
             return "\(response.isPreVote ? "pre-vote" : "vote") \(route): \(response.granted ? "yes" : "no")"
         case .installSnapshot(let reference): return "install snapshot \(route): \(reference.position)"
         case .timeoutNow: return "timeout now \(route)"
-        case .readIndexRequest(let token): return "read question \(route): \(token)"
+        case .readIndexRequest(let token): return "read index request \(route): \(token)"
         case .readIndexResponse(let token, let index):
-            return "read answer \(route): \(token), index \(index?.description ?? "none")"
+            return "read index response \(route): \(token), index \(index?.description ?? "none")"
         }
     }
 }

@@ -2,30 +2,30 @@ import Consensus
 import Primitives
 
 extension SmallScope {
-    /// A promise that was broken, in words.
+    /// A failed invariant and a description of the failure.
     struct Breach: Equatable {
         let invariant: String
         let text: String
     }
 
-    /// What one step makes of one node, and what comes out of it.
+    /// One step of one node, with its resulting state and outputs.
     struct Turn {
         let before: Member
         let action: Action
-        /// The message that arrives, if one does.
+        /// The delivered message, if any.
         let message: Message?
         private(set) var member: Member
-        /// What leaves the node, in order.
+        /// The messages sent, in order.
         private(set) var sends: [Message] = []
-        /// What this step says, now or at the end of the turn.
+        /// The messages that this step produced, whether sent or held until the turn ends.
         var said: ArraySlice<Message> {
             (member.isMidTurn ? member.held : sends).dropFirst(before.held.count)
         }
-        /// Reads answered: up to where they must have been applied, or nil if they failed.
+        /// The completed reads, each with its read index, or nil if it failed.
         private(set) var answers: [(token: UInt64, index: LogIndex?)] = []
-        /// Whether anything was handed to the disk.
+        /// Whether the step submitted a persist.
         private(set) var hasWritten = false
-        /// Whether that was more than messages to send when all before it is durable.
+        /// Whether a persist contained state, rather than only messages to send after earlier writes.
         private(set) var hasWrittenState = false
         private(set) var breach: Breach?
         private var effects: [Effect] = []
@@ -88,7 +88,7 @@ extension SmallScope.Turn {
         return effects
     }
 
-    /// Ends the turn and carries out what the core asks for.
+    /// Ends the turn and performs the core's effects.
     private mutating func flush() {
         member.raft.flush(at: member.now, into: &effects)
         let held = member.held
@@ -130,7 +130,7 @@ extension SmallScope.Turn {
         if breach == nil { breach = SmallScope.Breach(invariant: invariant, text: text) }
     }
 
-    /// The oldest persist becomes durable; then what had to wait for it leaves, and the core is told.
+    /// Makes the oldest persist durable, sends the messages that waited for it, and notifies the core.
     private mutating func completePersist() {
         guard !member.pending.isEmpty else { return }
         let persist = member.pending.removeFirst()
@@ -162,12 +162,12 @@ extension SmallScope.Turn {
         member.now = .zero
         member.starts += 1
         let options = SmallScope.Member.options(member.raft.id, bounds)
-        // Without reads nobody would notice, and the starts need not be told apart.
+        // The seed matters only for reads, so without them restarts need not be distinguished.
         let seed = bounds.reads > 0 ? member.starts : 0
         member.raft = SmallScope.Member.start(member.disk, options, seed: seed)
     }
 
-    /// The log up to the commit index is replaced by a checkpoint.
+    /// Compacts the log into a checkpoint at the commit index.
     private mutating func takeCheckpoint() {
         let index = member.raft.commit
         guard let term = member.written.term(at: index) else { return }
@@ -179,7 +179,7 @@ extension SmallScope.Turn {
         step(.compacted(reference, firstIndex: index.next))
     }
 
-    /// The checkpoint that was fetched becomes durable, unless the node has more by now.
+    /// Makes the fetched checkpoint durable, unless the node has already committed that far.
     private mutating func install() {
         guard let reference = member.raft.fetchedSnapshot else { return }
         if reference.position.index > member.raft.commit { member.disk.snapshot = reference }
@@ -188,7 +188,7 @@ extension SmallScope.Turn {
 }
 
 extension SmallScope.Member {
-    /// Whether the node refuses to vote because it hears its leader.
+    /// Whether the node rejects votes because it heard from its leader recently.
     var hearsLeader: Bool {
         guard raft.role == .follower, let contact = raft.lastLeaderContact else { return false }
         return now - contact < Self.silence

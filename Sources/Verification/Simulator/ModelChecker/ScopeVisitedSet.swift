@@ -1,8 +1,8 @@
 import Consensus
 
 extension SmallScope {
-    /// The digests of the states seen so far: open addressing in one array, sixteen bytes a place, never more
-    /// than three quarters full.
+    /// The digests of all visited states, in an open-addressing hash table with 16-byte slots and a load
+    /// factor of at most 3/4.
     struct VisitedSet: ~Copyable {
         private var slots: [UInt64]
         private var mask: Int
@@ -15,9 +15,9 @@ extension SmallScope {
 
         var bytes: Int { slots.count * 8 }
 
-        /// Adds a digest; false if it is there already.
+        /// Inserts a digest. Returns false if it was already present.
         mutating func insert(_ digest: StateDigest) -> Bool {
-            // Both halves zero mean an empty place.
+            // An all-zero slot is empty.
             let high = digest.high
             let low = digest.low | (digest.high == 0 ? 1 : 0)
             var place = Int(truncatingIfNeeded: high) & mask

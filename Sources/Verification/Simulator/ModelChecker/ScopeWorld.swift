@@ -1,20 +1,20 @@
 import Consensus
 
 extension SmallScope {
-    /// A state of the whole: each node by the number of its state, the messages in flight, and the memory.
+    /// A global state: each node's interned state, the messages in flight, and the ghost state.
     struct World {
         var members: [UInt32] = []
         var network: Network
         var ghost = Ghost()
-        /// The digests of nodes and messages under each set of names, half by half: sums, so that a step adds
-        /// and takes away what it changes.
+        /// The digests of nodes and messages under each permutation, as pairs of 64-bit halves. They are
+        /// sums, so a step can update them incrementally.
         var sums: [UInt64] = []
-        /// The digests of the memory, likewise.
+        /// The digests of the ghost state, in the same layout.
         var ghostSums: [UInt64] = []
 
         init(_ order: Order) { network = Network(order) }
 
-        /// Takes the place of another without a new allocation.
+        /// Copies `other` into this value without allocating.
         mutating func become(_ other: World) {
             members.replaceSubrange(0..<members.count, with: other.members)
             network.become(other.network)
@@ -24,11 +24,11 @@ extension SmallScope {
         }
     }
 
-    /// The messages in flight, each once: in the order in which they were sent, line by line, or by number if
-    /// order is of no meaning; at the end those that were delayed.
+    /// The distinct messages in flight. They are grouped by queue in send order, or sorted by number if order
+    /// is irrelevant. Delayed messages come last.
     struct Network {
         private(set) var flights: [Flight] = []
-        /// How many of them were not delayed.
+        /// The number of messages that are not delayed.
         private(set) var queued = 0
         private let order: Order
 
@@ -41,18 +41,18 @@ extension SmallScope {
 
         func carries(_ flight: Flight) -> Bool { flights.contains { $0.isSame(as: flight) } }
 
-        /// The place of a message in flight.
+        /// Returns the index of an in-flight message.
         func place(of message: Int) -> Int? { flights.firstIndex { $0.message == message } }
 
-        /// A number for each line in which messages wait behind each other.
+        /// Identifies the FIFO queue that a message belongs to.
         private func line(_ flight: Flight) -> UInt32 { order == .link ? flight.link : 0 }
 
-        /// Whether the message at `place` is in the same line as the one before it.
+        /// Returns whether the message at this index is queued behind the previous one.
         func follows(_ place: Int) -> Bool {
             order != .any && place > 0 && place < queued && line(flights[place]) == line(flights[place - 1])
         }
 
-        /// Whether a message waits behind the one at `place`.
+        /// Returns whether another message is queued behind the one at this index.
         func isAwaited(_ place: Int) -> Bool { follows(place + 1) }
 
         /// Puts a message in flight.
@@ -75,7 +75,7 @@ extension SmallScope {
             if place < queued { queued -= 1 }
         }
 
-        /// Puts a message in the place of another from the same sender.
+        /// Replaces a message with another from the same sender.
         mutating func replace(_ flight: Flight, by other: Flight) {
             guard let place = flights.firstIndex(of: flight) else { return }
             if order != .any && !flight.isLoose { return flights[place] = other }
@@ -83,14 +83,14 @@ extension SmallScope {
             add(flight.isLoose ? other.loosened : other)
         }
 
-        /// Takes a message out of its line.
+        /// Removes a message from its queue, so that it can arrive at any time.
         mutating func delay(_ flight: Flight) {
             remove(flight)
             add(flight.loosened)
         }
     }
 
-    /// What a step changes in a world.
+    /// The effect of a step on a global state.
     struct Change {
         var node = 0
         var member: UInt32 = 0

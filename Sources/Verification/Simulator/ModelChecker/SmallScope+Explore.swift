@@ -1,26 +1,26 @@
 public import Consensus
 
 extension SmallScope {
-    /// How far a search has come.
+    /// The progress of a search.
     public struct Progress: Sendable, Equatable {
-        /// Different worlds found.
+        /// The number of distinct states found.
         public var states: Int
-        /// Worlds whose every next step has been taken.
+        /// The number of states whose successors have all been explored.
         public var expanded: Int
-        /// Steps taken, into known worlds too.
+        /// The number of steps taken, including those into known states.
         public var transitions: Int
-        /// How many steps the worlds now being expanded are from the start.
+        /// The depth of the states being expanded.
         public var depth: Int
-        /// Different states of single nodes.
+        /// The number of distinct single-node states.
         public var nodeStates: Int
-        /// Different messages.
+        /// The number of distinct messages.
         public var messages: Int
-        /// How often the core itself ran: once for each node state and event.
+        /// The number of times that the core ran, which is once per node state and event.
         public var runs: Int
-        /// Roughly how much memory the search holds.
+        /// The search's approximate memory use in bytes.
         public var bytes: Int
 
-        /// Makes it of these parts.
+        /// Creates a progress report.
         public init(
             states: Int, expanded: Int, transitions: Int, depth: Int, nodeStates: Int, messages: Int,
             runs: Int, bytes: Int
@@ -37,75 +37,75 @@ extension SmallScope {
 
     }
 
-    /// A world as a further check sees it.
+    /// The view of a global state that an extra check receives.
     public struct WorldView {
         /// The nodes, in order.
         public let nodes: [Raft]
-        /// How many entries were ever committed.
+        /// The number of entries ever committed.
         public let committed: Int
-        /// What is in flight.
+        /// The messages in flight.
         public let messages: [Message]
     }
 
-    /// A broken promise, and a shortest way to it.
+    /// An invariant violation and a shortest trace to it.
     public struct Violation: Sendable, Equatable {
         /// The invariant's name.
         public var invariant: String
-        /// What was found.
+        /// A description of the violation.
         public var text: String
-        /// How many steps it takes.
+        /// The number of steps to the violation.
         public var depth: Int
-        /// The steps, a line or a few each.
+        /// The steps, each on one or more lines.
         public var trace: [String]
     }
 
     /// Why a search ended.
     public enum Ending: String, Sendable {
-        /// All worlds within the bounds were found, and all their steps taken.
+        /// All states within the bounds were explored.
         case complete
-        /// A promise was broken.
+        /// An invariant was violated.
         case violation
-        /// As many worlds as were asked for are known.
+        /// The state limit was reached.
         case states
-        /// The worlds known take as much memory as was allowed.
+        /// The memory limit was reached.
         case memory
-        /// The caller wanted no more.
+        /// The caller stopped the search.
         case interrupted
     }
 
-    /// How a search ended.
+    /// The result of a search.
     public struct Result: Sendable, Equatable {
-        /// The first violation; nil if there is none as far as was searched.
+        /// The first violation, or nil if none was found.
         public var violation: Violation?
-        /// Why it ended.
+        /// Why the search ended.
         public var ending: Ending
-        /// How far it came.
+        /// The final progress.
         public var progress: Progress
     }
 
-    /// Limits and listeners of a search.
+    /// The limits and callbacks of a search.
     public struct Search {
-        /// How many worlds to find at most.
+        /// The maximum number of states to find.
         public var states = Int.max
-        /// How much memory to use at most, in bytes: about 45 for each world, and some thousand for each
-        /// different state of a node. A search that would need more ends, with what it has found until then.
+        /// The memory limit in bytes. Each global state takes about 45 bytes, and each distinct node state a
+        /// few thousand. A search that reaches the limit returns its results so far.
         public var bytes = 3 << 30
-        /// A further check of each world; answers in words what is wrong.
+        /// An extra check of each state, which returns a description of any violation.
         public var furtherCheck: ((borrowing WorldView) -> String?)?
-        /// Told before the core runs: the number of the world, and the step that is taken there. The last of
-        /// these calls tells, to ``SmallScope/trace(_:to:step:)``, where the core has stopped the process.
+        /// Called with the state number and the step before the core runs. If the core traps, pass the last
+        /// call's arguments to ``ModelChecker/trace(_:to:step:)``.
         public var beforeRun: ((_ state: Int, _ step: UInt32) -> Void)?
-        /// Asked every few thousand worlds whether the search is to go on.
+        /// Called every few thousand states. The search stops if it returns false.
         public var goesOn: (Progress) -> Bool = { _ in true }
 
-        /// A search without limits but for memory.
+        /// Creates a search that is limited only by memory.
         public init() {}
     }
 
-    /// Searches all worlds within `bounds`, breadth first, until there are no more, one breaks an invariant,
-    /// or a limit is reached.
+    /// Explores all states within `bounds`, breadth first, until none remain, an invariant fails, or a limit
+    /// is reached.
     ///
-    /// The outcome depends on nothing but the arguments. Stops the process if ``Bounds/problem`` is not nil.
+    /// The result is deterministic. Traps if ``Bounds/problem`` is not nil.
     public static func explore(_ bounds: Bounds, _ search: Search = Search()) -> Result {
         precondition(bounds.problem == nil, bounds.problem ?? "")
         var explorer = Explorer(bounds, search)
@@ -114,8 +114,8 @@ extension SmallScope {
             violation: explorer.describeViolation(), ending: ending, progress: explorer.progress)
     }
 
-    /// The steps that lead to the world with the number `state`, in words, and then `step`, which is not
-    /// taken. Searches from the start again until it is found.
+    /// Describes the steps that lead to the state numbered `state`, followed by `step`, which is not
+    /// executed. Repeats the search until it finds that state.
     public static func trace(_ bounds: Bounds, to state: Int, step: UInt32) -> [String] {
         precondition(bounds.problem == nil, bounds.problem ?? "")
         var explorer = Explorer(bounds, Search())

@@ -1,20 +1,20 @@
 extension SmallScope {
-    /// Bounds that lead somewhere, with a name.
+    /// A named preset of bounds.
     public struct Scope: Sendable {
-        /// A word.
+        /// The preset's name.
         public var name: String
-        /// What it looks for.
+        /// A description of the behavior that the preset explores.
         public var words: String
         /// The bounds.
         public var bounds: Bounds
     }
 
-    /// Scopes that between them reach what one cannot. The first lets everything happen in any order, and
-    /// gets not far from the start, since that is very much. The others restrict the order and what may go
-    /// wrong, and get to the end, or several elections deep.
+    /// Presets that complement each other. The first allows everything in any order, so its state space is
+    /// huge and the search stays shallow. The others restrict message order and faults, so they finish or
+    /// reach several elections deep.
     public static let scopes: [Scope] = [
-        scope("all", "Everything, messages in any order; from the first start on.") { _ in },
-        scope("elections", "Elections without entries, messages in any order; to the end.") { bounds in
+        scope("all", "Everything, with messages in any order, from a fresh cluster.") { _ in },
+        scope("elections", "Elections without entries, with messages in any order; exhaustive.") { bounds in
             bounds.terms = 2
             bounds.entries = 0
             bounds.timeouts = 2
@@ -33,18 +33,18 @@ extension SmallScope {
             bounds.slowPersists = 0
             bounds.sharedTurns = 1
         },
-        ordered("one-fault", "Three elections and two entries, and any one thing goes wrong.", faults: 1) {
+        ordered("one-fault", "Three elections and two entries, with any one fault.", faults: 1) {
             $0.start = .fresh
             $0.timeouts = 3
         },
-        ordered("two-faults", "An election after the first, and any two things go wrong.", faults: 2) {
+        ordered("two-faults", "A second election, with any two faults.", faults: 2) {
             $0.terms = 2
             $0.timeouts = 1
             $0.entries = 1
             $0.heartbeats = 0
             $0.sharedTurns = 0
         },
-        scope("links", "Messages between two nodes in order, those of others in any.") { bounds in
+        scope("links", "Messages in order on each link, and in any order across links.") { bounds in
             bounds.order = .link
             bounds.start = .led
             bounds.terms = 2
@@ -57,7 +57,7 @@ extension SmallScope {
             bounds.partitions = 1
             bounds.faults = 1
         },
-        scope("partitions", "Nodes on the other side of a partition, and late news of it.") { bounds in
+        scope("partitions", "Partitioned nodes, and late detection of the partition.") { bounds in
             restrict(&bounds)
             bounds.entries = 2
             bounds.timeouts = 2
@@ -87,7 +87,7 @@ extension SmallScope {
             bounds.haste = 1
             bounds.faults = 2
         },
-        scope("tokens", "Questions of reads that outlive a crash.") { bounds in
+        scope("tokens", "Read requests that outlive a crash.") { bounds in
             restrict(&bounds)
             bounds.terms = 1
             bounds.timeouts = 0
@@ -109,7 +109,7 @@ extension SmallScope {
             bounds.unreachables = 1
             bounds.faults = 2
         },
-        scope("transfers", "Leaders that hand over.") { bounds in
+        scope("transfers", "Leadership transfers.") { bounds in
             restrict(&bounds)
             bounds.timeouts = 1
             bounds.heartbeats = 1
@@ -152,7 +152,7 @@ extension SmallScope {
         return Scope(name: name, words: words, bounds: bounds)
     }
 
-    /// A scope in which all kinds of things may go wrong, but only so many.
+    /// Creates a preset that allows every kind of fault, up to a total of `faults`.
     private static func ordered(
         _ name: String, _ words: String, faults: Int, _ change: (inout Bounds) -> Void
     ) -> Scope {
@@ -174,7 +174,7 @@ extension SmallScope {
         }
     }
 
-    /// From an elected leader, messages in order, and nothing that is not asked for.
+    /// Sets a minimal baseline: an elected leader, in-order messages, and no faults.
     private static func restrict(_ bounds: inout Bounds) {
         bounds.order = .whole
         bounds.start = .led

@@ -1,21 +1,21 @@
 import Primitives
 
-/// The links between the nodes, and what is on its way.
+/// The links between the nodes, and the messages in flight.
 struct Network {
     let count: Int
-    /// How links behave; plain after healing.
+    /// The behaviour of the links. It is reset to the defaults when the faults end.
     var plan: NetworkPlan
     var links: [SimulatedLink] = []
     var posts = Posts()
     var fetches: [FetchState] = []
     var questions: [QuestionState] = []
-    /// Losses by planned faults, beyond the links' own: in a million.
+    /// The additional loss rate from planned faults, per million.
     var extraLoss = 0
-    /// After how long requests come once more, by planned faults.
+    /// The delays after which planned faults duplicate requests.
     var extraCopies: [Instant.Span] = []
-    /// Delays by planned faults.
+    /// The additional delay from planned faults.
     var extraDelay = Instant.Span.zero
-    /// Each machine's line, while it carries little.
+    /// Each machine's bandwidth limit, while it has one.
     var thinLines: [(outward: ThinLine, inward: ThinLine)?]
 
     init(count: Int, plan: NetworkPlan, seed: UInt64) {
@@ -28,10 +28,10 @@ struct Network {
 
     func place(_ from: Int, _ to: Int) -> Int { from * count + to }
 
-    /// Whether nothing at all passes.
+    /// Returns whether a partition cuts the link.
     func isCut(_ from: Int, _ to: Int) -> Bool { links[place(from, to)].cuts > 0 }
 
-    /// When something that is sent now arrives.
+    /// Returns the arrival time of a message sent now.
     mutating func arrival(on link: Int, at time: Int64) -> Int64 {
         var delay = plan.least + links[link].random.exponential(plan.mean)
         if plan.heavyTail > 0, links[link].random.chance(plan.heavyTail) { delay = delay * 50 }
@@ -42,7 +42,7 @@ struct Network {
         return arrival
     }
 
-    /// Whether a message that is sent now is lost.
+    /// Decides whether a message sent now is lost.
     mutating func loses(on link: Int) -> Bool {
         let rate = plan.loss + extraLoss
         return links[link].cuts > 0 || (rate > 0 && links[link].random.chance(rate))

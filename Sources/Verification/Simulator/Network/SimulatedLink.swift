@@ -1,35 +1,37 @@
 import Primitives
 
-/// The way from one node to another: requests of the first, and answers to requests of the second.
+/// One direction between two nodes. It carries the first node's requests and its responses to the second
+/// node's requests.
 struct SimulatedLink: Sendable {
-    /// Draws of this link alone, so that what happens on one does not change the others.
+    /// The link's own random stream, so that traffic on one link does not affect the others.
     var random: SeededGenerator
-    /// How many partitions cut it.
+    /// The number of partitions that cut the link.
     var cuts = 0
-    /// How many clogs hold it up.
+    /// The number of faults that clog the link.
     var clogs = 0
-    /// What is held up, in the order sent.
+    /// The messages held back by a clog, in the order sent.
     var held: [Due] = []
-    /// When the last message that was sent arrives, for those that must not overtake it.
+    /// The arrival time of the last message sent, to keep later ones in order.
     var lastArrival: Int64 = 0
 
-    // Of requests that are sent this way:
+    // The state of the requests sent in this direction.
 
-    /// Whether the sender has a connection that has worked.
+    /// Whether the sender has a working connection.
     var isEstablished = false
-    /// Whether the receiver sees a connection.
+    /// Whether the receiver has an open connection.
     var isSeen = false
-    /// Until when requests fail at once, because connecting failed.
+    /// The time until which requests fail immediately, after a failure to connect.
     var restsUntil: Int64 = 0
     private var rest: Int64 = 0
-    /// Requests without an answer, by time; those that were answered since are passed over.
+    /// The requests without a response, oldest first. Those that have completed since are skipped.
     var open: [PostID] = []
-    /// Whether a sweep is planned.
+    /// Whether a check for timeouts is scheduled.
     var isSwept = false
 
     init(seed: UInt64) { random = SeededGenerator(seed: seed) }
 
-    /// As in the transport: each failure to connect in a row doubles the rest, from 20 ms up to 100 ms.
+    /// Backs off as the production transport does: each consecutive failure to connect doubles the delay,
+    /// from 20 ms up to 100 ms.
     mutating func becomeUnreachable(at time: Int64) {
         isEstablished = false
         guard restsUntil <= time else { return }
@@ -44,44 +46,44 @@ struct SimulatedLink: Sendable {
     }
 }
 
-/// Names a request of a peer while it is on its way: places are used again, with another generation.
+/// Identifies a peer request in flight. Slots are reused with a new generation.
 struct PostID: Sendable, Equatable {
     var place: Int32
     var generation: Int32
 }
 
-/// A request of one node to another, with its answer.
+/// A request from one node to another, with its response.
 struct Post {
     var generation: Int32 = 0
     var from = 0
     var to = 0
-    /// The sender's life.
+    /// The sender's incarnation.
     var life = 0
     var batch: UInt64 = 0
-    /// When it was sent, or until when it moves over a thin line.
+    /// The time when the request was sent, or when its transfer over a low-bandwidth link ends.
     var moved: Int64 = 0
     var body: [UInt8] = []
-    /// The answer on its way; nil if it is without messages.
+    /// The response body in flight; nil if it has no messages.
     var answer: [UInt8]?
-    /// What is on its way in its name.
+    /// The number of scheduled events that refer to this request.
     var underWay = 0
-    /// Whether the sender has an answer or has given up.
+    /// Whether the sender has received a response or given up.
     var isClosed = true
-    /// Whether the sender, when it hears of a broken connection, is sure that nothing arrived.
+    /// Whether the sender, when its connection breaks, must assume that the request may have arrived.
     var reached = true
-    /// Whether the answer is a refusal of the body as a whole.
+    /// Whether the response rejects the whole batch.
     var isRefused = false
-    /// Whether it says that the sender belongs to the cluster no more.
+    /// Whether the response reports that the sender was removed from the cluster.
     var tellsRemoval = false
-    /// The receiver's life that has taken it, by copy; 0 if none has.
+    /// The receiver's incarnation that got each copy; 0 if the copy has not arrived.
     var taken = (first: 0, second: 0)
-    /// Whether the receiver has answered, by copy.
+    /// Whether the receiver has responded to each copy.
     var isAnswered = (first: false, second: false)
 
     var id: PostID { PostID(place: -1, generation: generation) }
 }
 
-/// All requests on their way.
+/// All peer requests in flight.
 struct Posts {
     private(set) var all: [Post] = []
     private var free: [Int32] = []
@@ -106,7 +108,7 @@ struct Posts {
         return PostID(place: Int32(all.count - 1), generation: 1)
     }
 
-    /// Forgets the request if neither the sender waits for it nor anything is on its way.
+    /// Frees the request's slot if the sender is no longer waiting and no event refers to it.
     mutating func release(_ id: PostID) {
         let place = Int(id.place)
         guard all[place].isClosed, all[place].underWay == 0 else { return }
@@ -117,7 +119,7 @@ struct Posts {
     }
 }
 
-/// A snapshot that a node fetches from another, part by part.
+/// A snapshot that a node fetches from another in chunks.
 struct FetchState {
     var generation: Int32 = 0
     var node = 0
@@ -128,9 +130,9 @@ struct FetchState {
     var term: UInt64 = 0
     var offset: UInt64 = 0
     var total: UInt64?
-    /// Counts questions, so that a late failure is known as one.
+    /// Counts chunk requests, so that a stale failure can be ignored.
     var attempt: Int32 = 0
     var isOpen = false
-    /// The part on its way, and the size of the whole.
+    /// The chunk in flight, and the size of the snapshot.
     var part: (bytes: [UInt8]?, offset: UInt64, total: UInt64)?
 }

@@ -1,14 +1,14 @@
-// What the others notice when a process is gone, and when connections break.
+// How peers detect that a process has ended or that connections have broken.
 
 import NodeCore
 import Primitives
 
 extension Simulation {
-    /// The process of a node is gone: the kernel closes its connections, unless the power is gone too.
+    /// Closes the connections of a process that has ended. Peers notice this unless the machine lost power.
     func closeConnections(of node: SimulatedNode) {
         for other in nodes.indices where other != node.index {
             let (out, back) = (network.place(node.index, other), network.place(other, node.index))
-            // Its own requests: nobody waits for them any more, but they may still arrive.
+            // The node no longer waits for its own requests, but they may still arrive.
             for id in openPosts(on: out) {
                 network.posts[id].isClosed = true
                 network.posts.release(id)
@@ -24,7 +24,7 @@ extension Simulation {
                             node: Int32(other), life: Int32(nodes[other].life), peer: Int32(node.index)),
                         at: arrival)
                 }
-                // The requests it has not answered.
+                // Fail the requests that the node has received and not responded to.
                 for id in openPosts(on: back) where network.posts[id].taken.first > 0 {
                     guard network.links[out].cuts == 0 else { continue }
                     network.posts[id].reached = true
@@ -47,12 +47,12 @@ extension Simulation {
     func hearDisconnected(_ index: Int, _ life: Int, of peer: Int) {
         let node = nodes[index]
         guard node.isAlive, node.life == life else { return }
-        // It may have come back meanwhile.
+        // The peer may have reconnected meanwhile.
         guard !network.links[network.place(peer, index)].isSeen else { return }
         deliver(.event(.peerDisconnected(nodes[peer].id)), to: node)
     }
 
-    /// All connections between two nodes break, and both know.
+    /// Breaks all connections between two nodes. Both detect it.
     func reset(_ a: Int, _ b: Int) {
         for (from, to) in [(a, b), (b, a)] where from != to {
             let link = network.place(from, to)
@@ -70,7 +70,7 @@ extension Simulation {
         }
     }
 
-    /// What was held up on a link arrives, one after the other.
+    /// Delivers the messages that a clog held back, in order.
     func unclog(_ link: Int) {
         let held = network.links[link].held
         network.links[link].held = []

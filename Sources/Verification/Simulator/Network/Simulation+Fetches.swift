@@ -1,11 +1,11 @@
-// Snapshots that a node pulls from another, in parts, as the transport of production does it.
+// Snapshots that a node fetches from another in chunks, as the production transport does.
 
 import Consensus
 import NodeCore
 import Primitives
 
 extension Simulation {
-    /// The bit that tells a question for a part from a request of a peer.
+    /// The bit that distinguishes a chunk request from other peer requests.
     private static var fetchBit: UInt64 { 1 << 63 }
     private static var partTimeout: Int64 { 30_000_000_000 }
 
@@ -38,7 +38,7 @@ extension Simulation {
         }
     }
 
-    /// Asks for the next part.
+    /// Requests the next chunk.
     private func ask(_ place: Int) {
         network.fetches[place].attempt += 1
         let state = network.fetches[place]
@@ -86,7 +86,7 @@ extension Simulation {
             to: source)
     }
 
-    /// The node has read the part.
+    /// Sends a chunk that the source node has read.
     func answerPart(_ request: PeerRequestID, offset: UInt64, _ bytes: [UInt8]?, total: UInt64) {
         let place = Int((request.rawValue & ~Self.fetchBit) >> 32)
         let generation = Int32(truncatingIfNeeded: request.rawValue & 0xffff_ffff)
@@ -99,7 +99,7 @@ extension Simulation {
             if isObserved {
                 emit(.lost(Transit(from: state.source, to: state.node, number: state.id, kind: .part)))
             }
-            // Half of them are noticed soon.
+            // Half of the losses are detected quickly.
             guard network.links[link].random.coin() else { return }
             return queue.add(
                 .fetchFailed(fetch: Int32(place), generation: generation, attempt: state.attempt),
@@ -116,7 +116,7 @@ extension Simulation {
         guard !network.isCut(state.source, state.node) else { return }
         let node = nodes[state.node]
         guard node.isAlive, node.life == state.life else { return network.fetches[place].isOpen = false }
-        // Not found, another part than was asked for, or the file is another one by now.
+        // Fail if the snapshot was not found, the offset is wrong, or the file has been replaced.
         guard let bytes = part.bytes, !bytes.isEmpty, part.offset == state.offset,
             state.total == nil || state.total == part.total
         else { return failFetch(place) }
@@ -137,7 +137,8 @@ extension Simulation {
         deliver(.event(.fetchFailed(id: state.id)), to: node)
     }
 
-    /// The process of a node is gone: so are its fetches, and those that it served fail, if anybody can tell.
+    /// Cancels the fetches of a process that has ended. Those that it was serving fail promptly, unless the
+    /// machine lost power.
     func closeFetches(of node: SimulatedNode) {
         for place in network.fetches.indices where network.fetches[place].isOpen {
             let state = network.fetches[place]

@@ -1,9 +1,9 @@
-// Requests between nodes, as the transport of production carries them: a POST with a batch of messages, whose
-// answer may hold messages too.
+// Requests between nodes, as the production transport sends them: a POST with a batch of messages, whose
+// response can contain messages too.
 //
-// A request may stand still for two seconds. When connecting to a peer has failed, requests to it fail at
-// once for a little while. A sender is told that a request certainly never arrived only if that is so; it is
-// often not told although it is so.
+// A request times out after two seconds without progress. After a failure to connect, requests to that peer
+// fail immediately for a short time. A request is reported as undelivered only if that is true, but an
+// undelivered request is often reported as uncertain.
 
 import NodeCore
 import Primitives
@@ -30,7 +30,8 @@ extension Simulation {
         let isThere = target.isAlive
         let isEstablished = network.links[link].isEstablished
         if network.isCut(from, to) || (target.isDark && !isThere) {
-            // Nothing passes: connecting fails after a second, what goes over a connection after two.
+            // The peer is unreachable: connecting times out after one second, and a request on an open
+            // connection after two.
             if !isEstablished { breaks(id, after: Self.connectTimeout, reached: false) }
             return lose(id, .request)
         }
@@ -44,7 +45,7 @@ extension Simulation {
     private func send(_ id: PostID, on link: Int) {
         let plan = network.plan
         if network.loses(on: link) {
-            // Half of what is lost breaks the connection, the other half is waited for in vain.
+            // Half of the losses break the connection, and the other half time out.
             if network.links[link].random.coin() {
                 breaks(id, after: network.arrival(on: link, at: time) - time, reached: true)
             }
@@ -53,7 +54,7 @@ extension Simulation {
         let arrival = carry(id, bytes: network.posts[id].body.count, on: link)
         travel(.request(post: id.place, generation: id.generation, copy: 0), id, on: link, at: arrival)
         if plan.breaks > 0, network.links[link].random.chance(plan.breaks) {
-            // The sender gives the connection up, perhaps before the request arrives.
+            // The sender drops the connection, possibly before the request arrives.
             let after = network.links[link].random.span(.zero, .milliseconds(20))
             breaks(id, after: after.nanoseconds, reached: true)
         }
@@ -73,14 +74,15 @@ extension Simulation {
         }
     }
 
-    /// When a request or its answer arrives. The sender's patience begins anew with all that moves.
+    /// Returns the arrival time of a request or its response. The sender's timeout restarts while data is
+    /// being transferred.
     private func carry(_ id: PostID, bytes: Int, on link: Int) -> Int64 {
         let span = network.carry(bytes, on: link, at: time)
         if span > 0 { network.posts[id].moved = time + span }
         return network.arrival(on: link, at: time) + span
     }
 
-    /// Puts something on its way, or holds it up.
+    /// Schedules a message's arrival, or holds it back if the link is clogged.
     private func travel(_ due: Due, _ id: PostID, on link: Int, at arrival: Int64) {
         network.posts[id].underWay += 1
         if network.links[link].clogs > 0 {
@@ -101,7 +103,7 @@ extension Simulation {
         if isObserved { emit(.lost(transit(id, kind))) }
     }
 
-    /// The sender will see its connection broken.
+    /// Schedules the moment when the sender detects a broken connection.
     private func breaks(_ id: PostID, after span: Int64, reached: Bool) {
         network.posts[id].reached = reached
         network.posts[id].underWay += 1
@@ -117,7 +119,7 @@ extension Simulation {
         let post = network.posts[id]
         let link = network.place(post.from, post.to)
         let target = nodes[post.to]
-        // What is cut or switched off on its way is waited for in vain.
+        // If the link was cut or the receiver lost power in the meantime, the request times out.
         guard network.links[link].cuts == 0, !(target.isDark && !target.isAlive) else {
             return lose(id, .request)
         }
@@ -169,7 +171,7 @@ extension Simulation {
         sendAnswer(id)
     }
 
-    /// The receiver says that the sender was removed.
+    /// Responds that the sender was removed from the cluster.
     func refuse(_ request: PeerRequestID) {
         let id = PostID(request)
         guard network.posts.contains(id), !network.posts[id].isClosed, network.posts[id].answer == nil else {
@@ -208,7 +210,7 @@ extension Simulation {
         network.links[link].becomeReachable()
         if post.isRefused {
             if post.tellsRemoval { node.inbox.append(.removed(by: nodes[post.to].id)) }
-            // The peer has refused the whole batch; but another copy of it may have come before.
+            // The peer rejected the whole batch, but another copy of it may have arrived earlier.
             return deliver(
                 .event(.peerFailed(nodes[post.to].id, batch: post.batch, reached: true)), to: node)
         }
@@ -226,7 +228,7 @@ extension Simulation {
         giveUp(id, reached: post.reached)
     }
 
-    /// The sender has no hope any more.
+    /// Closes the request and reports the failure to the sender.
     private func giveUp(_ id: PostID, reached: Bool) {
         let post = network.posts[id]
         network.posts[id].isClosed = true
@@ -242,7 +244,7 @@ extension Simulation {
         deliver(.event(.peerFailed(nodes[post.to].id, batch: post.batch, reached: reached)), to: node)
     }
 
-    /// The receiver of a request that is not answered yet sees its connection closed.
+    /// Closes the connection at a receiver that has not responded yet.
     private func tellReceiver(_ id: PostID) {
         let post = network.posts[id]
         let link = network.place(post.from, post.to)
@@ -268,7 +270,7 @@ extension Simulation {
         guard node.isAlive, node.life == life else { return }
         let number = UInt64(UInt32(bitPattern: id.place)) << 32 | UInt64(id.generation) << 1 | UInt64(copy)
         deliver(.event(.peerRequestGone(PeerRequestID(number))), to: node)
-        // With luck it was the last connection, and the node takes the peer for gone.
+        // Sometimes this was the last connection, so the node considers the peer disconnected.
         let link = network.place(post.from, post.to)
         if network.links[link].random.chance(300_000), node.isAlive {
             network.links[link].isSeen = false
@@ -276,7 +278,7 @@ extension Simulation {
         }
     }
 
-    // MARK: - Time-outs
+    // MARK: - Timeouts
 
     private func track(_ id: PostID, on link: Int) {
         network.links[link].open.append(id)
@@ -285,7 +287,7 @@ extension Simulation {
         queue.add(.sweep(link: Int32(link)), at: time + Self.sendTimeout)
     }
 
-    /// Gives up what is too old, and looks again when the next request may be.
+    /// Fails the requests that have timed out, and schedules the next check.
     func sweep(_ link: Int) {
         var rest: [PostID] = []
         var late: [PostID] = []
@@ -306,7 +308,7 @@ extension Simulation {
 }
 
 extension PostID {
-    /// The post that a request of a peer came in; the last bit of its number tells copies apart.
+    /// Decodes the id of a peer request. Its lowest bit identifies the copy.
     fileprivate init(_ request: PeerRequestID) {
         self.init(
             place: Int32(truncatingIfNeeded: request.rawValue >> 32),

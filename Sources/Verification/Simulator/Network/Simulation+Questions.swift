@@ -1,16 +1,16 @@
-// What a node asks the others when it starts, and what they say. At any time there is one thing due for each
-// question: its arrival, that of the answer, or the news that there will be none.
+// The state requests that a starting node sends to its peers, and their replies. Each request always has
+// exactly one scheduled event: its arrival, the arrival of the reply, or its failure.
 
 import NodeCore
 import Primitives
 
-/// A question on its way, or its answer.
+/// A peer state request in flight, with its reply.
 struct QuestionState {
     let node: Int
     let life: Int
     let peer: Int
     let number: UInt64
-    /// The answer, once there is one.
+    /// The encoded reply, once there is one.
     var answer: [UInt8]?
     var isOpen = true
 }
@@ -36,7 +36,7 @@ extension Simulation {
         travel(place, on: link)
     }
 
-    /// There will be no answer, and the node hears so after a while.
+    /// Fails the request after a delay.
     private func end(_ place: Int, after span: Int64) {
         network.questions[place].answer = nil
         queue.add(.testimony(question: Int32(place)), at: time + span)
@@ -57,7 +57,7 @@ extension Simulation {
         let question = network.questions[place]
         let peer = nodes[question.peer]
         if peer.look({ $0.replica.hasRemoved(nodes[question.node].id) }) == true, peer.state == .running {
-            // An answer without a word says that.
+            // An empty reply means that the sender was removed.
             network.questions[place].answer = []
             return travel(place, on: network.place(peer.index, question.node))
         }
@@ -80,10 +80,10 @@ extension Simulation {
 }
 
 extension SimulatedNode {
-    /// What the process says of another node, without a copy of itself.
+    /// Returns this node's last known state of a peer, without copying the node.
     func testimony(for peer: NodeID) -> Testimony? {
         func say(_ core: inout Node?) -> Testimony? {
-            // Nobody answers a stranger.
+            // Unknown peers get no reply.
             core == nil || core!.linkPlace(peer) == nil ? nil : entitlement?.testimony(of: core!, for: peer)
         }
         return say(&core)

@@ -1,18 +1,18 @@
-/// One direction of the line between a machine and all others, where it carries little.
+/// One direction of a machine's network link while its bandwidth is limited.
 struct ThinLine: Sendable {
-    /// What one packet holds.
+    /// The payload size of one packet.
     private static let packet = 1_400
-    /// What may wait before the line. A connection keeps the rest of a long message to itself, so a short one
-    /// of another connection waits for no more than this.
+    /// The size of the queue in front of the link. The rest of a long message waits in its connection, so a
+    /// short message on another connection waits for at most this much.
     private static let buffer = 16 << 10
 
-    /// Bytes a second.
+    /// Bytes per second.
     private let rate: Int
     private var busyUntil: Int64 = 0
 
     init(rate: Int) { self.rate = rate }
 
-    /// After how many nanoseconds a message has passed that comes now.
+    /// Queues a message, and returns the nanoseconds until it has been transferred.
     mutating func carry(_ bytes: Int, at time: Int64) -> Int64 {
         busyUntil = max(busyUntil, time) + duration(of: bytes)
         let inTurn = busyUntil - time
@@ -23,15 +23,15 @@ struct ThinLine: Sendable {
 }
 
 extension Network {
-    /// What HTTP, TCP and IP add to a message.
+    /// The overhead of HTTP, TCP and IP per message.
     private static let frame = 200
 
-    /// A machine's line carries so many bytes a second in each direction; nil: as many as anybody sends.
+    /// Limits a machine's bandwidth to `rate` bytes per second in each direction; nil removes the limit.
     mutating func limitLine(of node: Int, to rate: Int?) {
         thinLines[node] = rate.map { (ThinLine(rate: $0), ThinLine(rate: $0)) }
     }
 
-    /// How many nanoseconds longer a message takes that is sent now, because lines are thin.
+    /// Returns the extra delay in nanoseconds that bandwidth limits add to a message sent now.
     mutating func carry(_ bytes: Int, on link: Int, at time: Int64) -> Int64 {
         let sending = thinLines[link / count]?.outward.carry(bytes + Self.frame, at: time)
         let receiving = thinLines[link % count]?.inward.carry(bytes + Self.frame, at: time)

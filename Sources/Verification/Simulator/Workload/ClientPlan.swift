@@ -1,33 +1,34 @@
 public import Primitives
 
-/// What a client of a run is like.
+/// The behaviour of one simulated client.
 public struct ClientPlan: Sendable, CustomStringConvertible {
-    /// Its number in the plan as it was drawn, whatever is left out.
+    /// The client's number in the original plan, which reductions do not change.
     public internal(set) var number = 0
-    /// The node that it talks to; nil if it takes another each time.
+    /// The node that the client uses; nil if it picks a random one each time.
     public internal(set) var home: Int?
-    /// Whether it turns to another node when its own refuses or does not answer.
+    /// Whether the client switches to another node after a rejection or timeout.
     public internal(set) var failsOver = true
-    /// Whether it turns to the node that leads, if it can know.
+    /// Whether the client sends its requests to the leader, when there is one.
     public internal(set) var seeksLeader = false
-    /// How long it thinks between two operations, on average.
+    /// The mean think time between two operations.
     public internal(set) var think = Instant.Span.milliseconds(100)
-    /// How long the node has to answer.
+    /// The request timeout on the node.
     public internal(set) var timeout = Instant.Span.seconds(2)
-    /// How long it waits beyond that; it may also be impatient.
+    /// How much longer than `timeout` the client waits; negative if it gives up earlier.
     public internal(set) var patience = Instant.Span.milliseconds(200)
-    /// Of 100 operations, how many are reads.
+    /// The percentage of operations that are reads.
     public internal(set) var reads = 50
-    /// Of 100 reads, how many may be stale.
+    /// The percentage of reads that may be stale.
     public internal(set) var stale = 10
-    /// Of 100 writes, how many want to be proposed by the node that takes them, or not at all.
+    /// The percentage of writes that must not be forwarded to another node.
     public internal(set) var unforwarded = 10
 
-    /// A line for people.
+    /// A one-line description.
     public var description: String {
-        "c\(number): \(home.map { "n\($0 + 1)" } ?? "any node")\(failsOver ? "" : " only")"
+        "c\(number): "
+            + "\(home.map { "n\($0 + 1)" } ?? "any node")\(failsOver ? "" : " only")"
             + "\(seeksLeader ? " or the leader" : ""), "
-            + "\(reads) % reads, thinks \(think.milliseconds) ms, time-out \(timeout.milliseconds) ms"
-            + "\(patience < .zero ? " (impatient)" : "")"
+            + "\(reads) % reads, think time \(think.milliseconds) ms, timeout \(timeout.milliseconds) "
+            + "ms\(patience < .zero ? " (impatient)" : "")"
     }
 }

@@ -1,7 +1,7 @@
 import Primitives
 import Store
 
-/// Makes values of which no two are the same.
+/// Generates unique values.
 struct ValueMaker: Sendable {
     let client: Int
     private var counter = 0
@@ -11,30 +11,29 @@ struct ValueMaker: Sendable {
     mutating func next(_ random: inout SeededGenerator) -> [UInt8] {
         counter += 1
         let text = "c\(client).\(counter)"
-        // Some are larger, so that the log has more to hold.
+        // Some values are padded, so that the log grows faster.
         let padding = random.chance(100_000) ? random.magnitude(16...600) : 0
         return Array(text.utf8) + [UInt8](repeating: UInt8(ascii: "."), count: padding)
     }
 }
 
-/// A client: one operation after the other, with pauses for thought.
+/// A client that runs one operation at a time, with think time in between.
 struct SimulatedClient: Sendable {
     let plan: ClientPlan
     var random: SeededGenerator
-    /// The node it turns to next.
+    /// The node for the next request.
     var node: Int
-    /// When it asks next, in nanoseconds of true time, if it does not wait.
+    /// The true time of the next request in nanoseconds, unless an operation is pending.
     var asksAt: Int64 = 0
-    /// The operation it waits for.
     var waitsFor: Int32?
-    /// What it does besides.
+    /// The client's workload for coordination features.
     var coordination: CoordinationClient
-    /// The idempotency key of the action that was drawn last.
+    /// The idempotency key of the last generated action.
     private(set) var once: OnceKey?
     private var values: ValueMaker
-    /// The latest revision that it was told.
+    /// The latest revision that the client has seen.
     private(set) var latest = Revision(1)
-    /// What it last read of each key, to make conditions of.
+    /// The last known state of each key, used to build conditions.
     private var seen: [KnownKey] = []
 
     init(plan: ClientPlan, coordination: CoordinationPlan, seed: UInt64) {
@@ -52,19 +51,19 @@ struct SimulatedClient: Sendable {
         return node
     }
 
-    /// Turns to a node that is known to lead.
+    /// Switches to a known leader.
     mutating func choose(leader: Int) -> Int {
         node = leader
         return leader
     }
 
-    /// The node was of no use.
+    /// Switches to another node after a failure, if the plan allows it.
     mutating func turnAway(of count: Int) {
         guard plan.failsOver else { return }
         node = (node + 1 + random.below(max(1, count - 1))) % count
     }
 
-    /// Remembers what a key was last seen at.
+    /// Records the last known revision and value of a key.
     mutating func note(_ key: [UInt8], _ revision: Revision?, _ value: [UInt8]? = nil) {
         if let place = seen.firstIndex(where: { $0.key == key }) {
             seen[place].revision = revision
@@ -74,10 +73,10 @@ struct SimulatedClient: Sendable {
         }
     }
 
-    /// Remembers a revision of the store.
+    /// Records a revision of the store.
     mutating func note(_ revision: Revision) { latest = max(latest, revision) }
 
-    // MARK: - What it asks
+    // MARK: - Generating requests
 
     mutating func nextAction(_ keys: KeyPlan) -> ClientAction {
         once = nil
@@ -141,10 +140,10 @@ struct SimulatedClient: Sendable {
             switch random.below(7) {
             case 0: return .deleteRange(KeyRange.prefix(Array("k1".utf8)))
             case 1, 5, 6:
-                // Often all of it.
+                // Often compact nearly the whole history.
                 let kept = random.coin() ? random.below(2) : random.below(20)
                 return .compact(Revision(latest.rawValue - min(latest.rawValue, UInt64(kept))))
-            // Mostly refused, since the value is no number.
+            // Usually rejected, because the value is not a number.
             case 2: return .increment(key: plainKey(keys), by: 1)
             default: return .put(key: plainKey(keys), value: value(), guard: .exists, returnPrevious: false)
             }

@@ -1,20 +1,20 @@
-// Clients and what the nodes do with their requests, as the HTTP side of production does it.
+// Clients, and the handling of their requests as in the production HTTP layer.
 
 import NodeCore
 import Primitives
 import Replication
 import Store
 
-/// Clients are in a hurry.
+/// A period in which clients send requests more often.
 struct Rush: Equatable {
     var factor: Int
     var isImpatient: Bool
-    /// The node that they all ask.
+    /// The node that receives all requests, if any.
     var node: Int?
 }
 
 extension Simulation {
-    /// A client has thought, and asks something.
+    /// Sends a client's next request when its think time is over.
     func think(_ place: Int) {
         guard phase != .settling, clients[place].waitsFor == nil, clients[place].asksAt == time else {
             return
@@ -38,10 +38,10 @@ extension Simulation {
             givesUp: haste?.givesUp ?? patience, timeout: haste?.timeout)
     }
 
-    /// The greatest hurry that clients are in.
+    /// The strongest active load spike.
     var rush: Rush? { rushes.max { $0.factor < $1.factor } }
 
-    /// Clients that think ask soon.
+    /// Begins a load spike, and reschedules the idle clients at the new rate.
     func begin(rush: Rush) {
         rushes.append(rush)
         for place in clients.indices where clients[place].waitsFor == nil { plan(nextOf: place) }
@@ -74,13 +74,14 @@ extension Simulation {
         queue.add(.giveUp(operation: Int32(number)), at: time + givesUp.nanoseconds)
     }
 
-    /// A request arrives at its node.
+    /// Handles the arrival of a client request at its node.
     func arriveCall(_ number: Int) {
         let operation = operations[number]
         let node = nodes[operation.node]
         guard node.clientCuts == 0 else { return }
         guard node.isAlive else {
-            // Nobody listens: it certainly took no effect. A machine without power does not even say so.
+            // The connection is refused, so the request definitely had no effect. A machine without power
+            // does not respond at all.
             if !node.isDark { reply(number, .refused("connection refused")) }
             return
         }
@@ -89,7 +90,7 @@ extension Simulation {
         deliver(.call(operation: Int32(number)), to: node)
     }
 
-    /// The node loop takes a request. Answers what to step, if anything.
+    /// Handles a client request in the event loop. Returns the event for the node, if any.
     func take(call number: Int, _ node: SimulatedNode, _ own: Instant, _ wall: WallTime) -> NodeEvent? {
         let timeout = operations[number].timeout ?? timeout(of: operations[number].client)
         switch operations[number].action {
@@ -113,7 +114,7 @@ extension Simulation {
         return client.timeout
     }
 
-    /// Reads what was asked for from the node's state.
+    /// Serves a read from the node's state.
     func read(call token: UInt64, _ node: SimulatedNode) {
         guard let keyspace = node.core?.replica.keyspace else { return }
         switch operations[Int(token)].action {
@@ -131,7 +132,7 @@ extension Simulation {
         }
     }
 
-    /// The node answers a request.
+    /// Sends the node's response to a client.
     func answer(call token: UInt64, _ outcome: ClientOutcome, _ node: SimulatedNode) {
         let number = Int(token)
         node.open.removeAll { $0 == Int32(number) }
@@ -149,7 +150,8 @@ extension Simulation {
         queue.add(.reply(operation: Int32(number)), at: time + way.nanoseconds)
     }
 
-    /// The process of a node is gone: clients see their connections closed, unless the power is gone too.
+    /// Closes the client connections of a process that has ended. Clients notice this unless the machine lost
+    /// power.
     func closeCalls(of node: SimulatedNode) {
         let open = node.open
         node.open = []
@@ -166,7 +168,7 @@ extension Simulation {
 
     func giveUp(_ number: Int) {
         guard operations[number].returned == nil else { return }
-        complete(number, .unknown("no answer in time"))
+        complete(number, .unknown("timed out"))
         hangUp(number)
     }
 
@@ -224,14 +226,14 @@ extension Simulation {
             .written(.refused(.transaction(.conditionsFailed(let failed))))
         ):
             learn(place, transaction, failed)
-        // Who is in a hurry does not look for another node at once.
+        // During a load spike, an impatient client does not always fail over.
         case (_, .unknown) where rush?.isImpatient == true && clients[place].random.coin(): break
         case (_, .refused), (_, .unknown): clients[place].turnAway(of: nodes.count)
         default: break
         }
     }
 
-    /// What failed conditions tell of their keys.
+    /// Records the key revisions that failed conditions report.
     private func learn(_ place: Int, _ transaction: Transaction, _ failed: [FailedCondition]) {
         for condition in failed {
             guard let key = transaction.conditions[condition.index].key, let revision = condition.revision
@@ -252,7 +254,7 @@ extension Simulation {
             hash.add(revision.rawValue)
         case .written(.replayed(let outcome, _)): hash(.written(outcome))
         case .written(.coordinated(let outcome)):
-            // The encoded bytes, because a description would change with every rename.
+            // Hash the encoded bytes, because a description would change with every rename.
             var writer = ByteWriter()
             outcome.encode(into: &writer)
             hash.add(writer.bytes)

@@ -1,18 +1,18 @@
-// What clients have seen, in the form that the checkers of histories take.
+// Converts the clients' operations into a history for the checkers.
 
 public import Linearizability
 import Primitives
 import Store
 
 extension Simulation {
-    /// What clients have asked and were told so far.
+    /// The history of client operations so far.
     public var history: History {
-        // Nobody but these clients writes. To give up history changes nothing that they can see.
+        // These clients are the only writers. Compaction changes nothing that they can observe.
         let own = operations.filter { !$0.action.isCompaction && !$0.isApart }.map(\.recorded)
         return History(own + otherRevisions.recorded, isExclusive: otherRevisions.isComplete)
     }
 
-    /// Judges what clients have seen.
+    /// Checks the history for revision order and linearizability.
     func judgeHistory() {
         let history = history
         switch checkRevisions(history, budget: Self.searchBudget) {
@@ -24,7 +24,7 @@ extension Simulation {
         }
     }
 
-    /// Steps of a search: enough for any history that has an explanation which is easy to find.
+    /// The maximum number of search steps: enough for any history whose linearization is easy to find.
     private static var searchBudget: Int { 80_000 }
 
     private func describe(_ example: Counterexample) -> String {
@@ -34,7 +34,7 @@ extension Simulation {
 }
 
 extension OperationRecord {
-    /// The operation as the checkers know it.
+    /// The operation in the checkers' format.
     var recorded: HistoryOperation {
         HistoryOperation(
             id: number, client: client, node: "n\(node + 1)", action: recordedAction,
@@ -45,7 +45,7 @@ extension OperationRecord {
         switch action {
         case .get(let key, let isStale): return .get(key, isStale ? .stale : .linearizable)
         case .range(let range, _, let isStale):
-            // A page that ends early tells of the keys up to its last one.
+            // A truncated page only covers the keys up to its last one.
             var end = range.end ?? [CoordinationClient.keyStart]
             if case .items(let items, true, _)? = outcome, let last = items.last {
                 let next = last.key + [0]
@@ -59,7 +59,7 @@ extension OperationRecord {
 
     private var recordedOutcome: HistoryOperation.Outcome {
         switch outcome {
-        case nil: .unknown("no answer yet")
+        case nil: .unknown("no response yet")
         case .unknown(let reason): .unknown(reason)
         case .refused(let reason): .failed(reason)
         case .item(let item, let revision): .ok(item.map { .found($0.sighting) } ?? .absent, at: revision)
@@ -74,7 +74,7 @@ extension OperationRecord {
 }
 
 extension Item {
-    /// Whether histories know of its key.
+    /// Whether the item's key is part of the recorded history.
     var isRecorded: Bool { key.first != CoordinationClient.keyStart }
 
     fileprivate var sighting: HistoryOperation.Sighting {
@@ -105,7 +105,7 @@ extension Store.Operation {
             .batch(puts.map { HistoryOperation.Put(key: $0.key, value: $0.value) }, createOnly: createOnly)
         case .transaction(let transaction): .transaction(transaction.recorded)
         case .compact, .leasedPut, .coordinate, .fenced, .typed:
-            preconditionFailure("no part of a history: \(self)")
+            preconditionFailure("cannot be recorded in a history: \(self)")
         }
     }
 }
@@ -128,7 +128,7 @@ extension Outcome {
             let hasWritten = results.contains { $0 != .exists }
             return .ok(.batch(told), at: hasWritten ? nil : revision)
         case .replayed(let outcome, _): return outcome.recorded
-        case .coordinated: preconditionFailure("no part of a history: \(self)")
+        case .coordinated: preconditionFailure("cannot be recorded in a history: \(self)")
         case .transaction(let outcome, let revision):
             let answer = outcome.recorded(upTo: nil)
             return outcome.results.contains(where: \.hasChanged)
@@ -150,7 +150,7 @@ extension Refusal {
         case .overflow: .overflow
         case .compacted, .futureRevision, .transaction, .coordination, .cancelled, .keyReused,
             .fenceStale, .malformedCommand:
-            preconditionFailure("no client asks for what is refused so: \(self)")
+            preconditionFailure("unexpected rejection for a recorded operation: \(self)")
         }
     }
 }

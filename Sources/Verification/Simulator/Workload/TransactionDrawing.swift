@@ -1,7 +1,7 @@
 import Primitives
 import Store
 
-/// What a client knows of a key.
+/// A client's last known state of a key.
 struct KnownKey: Sendable {
     var key: [UInt8]
     /// The revision of its last write; nil if it did not exist.
@@ -10,10 +10,10 @@ struct KnownKey: Sendable {
     var value: [UInt8]?
 }
 
-/// Draws the transactions of a client.
+/// Generates a client's transactions.
 ///
-/// Their conditions are made of what the client has seen last, so that they hold about as often as not; their
-/// steps touch several keys, none of them twice in one branch, but for a few that the store must refuse.
+/// The conditions are built from the client's last reads, so that about half of them hold. The steps touch
+/// several keys, and write none twice in one branch, except in a few transactions that the store must reject.
 struct TransactionDrawing {
     typealias Step = Transaction.Step
 
@@ -62,7 +62,7 @@ struct TransactionDrawing {
         let all = free
         let then = steps(depth)
         guard random.chance(600_000) else { return Transaction(conditions: conditions, then: then) }
-        // Only one of the two branches is carried out: both may write the same keys.
+        // Only one branch runs, so both may write the same keys.
         let left = free
         free = all
         let otherwise = steps(depth)
@@ -83,7 +83,7 @@ struct TransactionDrawing {
         case 2: steps.append(list())
         case 3...4 where depth < 2:
             var nested = transaction(depth: depth + 1)
-            // Often about a key that a step before it has written.
+            // Often add a condition on a key that an earlier step wrote.
             if random.coin(), let key = steps.compactMap(\.writtenKey).last {
                 nested.conditions.append(condition(about: key))
             }
@@ -106,7 +106,7 @@ struct TransactionDrawing {
         let isCounter = key[0] == UInt8(ascii: "n")
         let previous = random.chance(100_000)
         if random.chance(150_000) { return .delete(key: key, returnPrevious: previous) }
-        // Of a plain key the value is no number, so that all is refused.
+        // A plain key's value is not a number, so incrementing it makes the store reject the transaction.
         if isCounter || random.chance(20_000) {
             return .increment(key: key, by: Int64(random.number(in: -3...10)))
         }
@@ -141,7 +141,7 @@ struct TransactionDrawing {
         case 4: return .version(key: key, comparison, UInt64(random.below(4)))
         case 5: return .createRevision(key: key, .greater, 0)
         case 6:
-            // Only now and then, since an order of revisions makes histories dearer to judge.
+            // Rare, because inequalities on revisions make histories more expensive to check.
             guard random.chance(100_000) else { return .createRevision(key: key, .equal, 0) }
             let least = latest.rawValue - UInt64(random.below(Int(min(latest.rawValue, 20))))
             return random.coin()
@@ -158,7 +158,7 @@ struct TransactionDrawing {
 }
 
 extension Transaction.Step {
-    /// The one key that it writes by itself.
+    /// The key that this step writes, if it writes exactly one.
     var writtenKey: [UInt8]? {
         switch self {
         case .put(let key, _, _), .delete(let key, _), .increment(let key, _), .leasedPut(let key, _, _, _):

@@ -1,11 +1,11 @@
-// Transactions in the form that the checkers of histories take.
+// Converts transactions into the format of the history checkers.
 
 import Linearizability
 import Primitives
 import Store
 
 extension Transaction {
-    /// The transaction as the checkers know it.
+    /// The transaction in the checkers' format.
     var recorded: HistoryOperation.Transaction {
         HistoryOperation.Transaction(
             conditions: conditions.map(\.recorded), then: then.map(\.recorded),
@@ -42,7 +42,7 @@ extension Transaction.Condition {
             .number(key, .version, comparison.recorded, number)
         case .count(let range, let comparison, let number):
             .count(range.recorded, comparison.recorded, number)
-        case .lease, .leaseExists, .held: preconditionFailure("no part of a history: \(self)")
+        case .lease, .leaseExists, .held: preconditionFailure("cannot be recorded in a history: \(self)")
         }
     }
 }
@@ -57,7 +57,8 @@ extension Transaction.Step {
         case .get(let key): .get(key)
         case .list(let range, let limit): .list(range.recorded, limit: limit)
         case .transaction(let nested): .transaction(nested.recorded)
-        case .enqueue, .acknowledge, .leasedPut: preconditionFailure("no part of a history: \(self)")
+        case .enqueue, .acknowledge, .leasedPut:
+            preconditionFailure("cannot be recorded in a history: \(self)")
         }
     }
 }
@@ -69,21 +70,22 @@ extension FailedCondition {
 }
 
 extension TransactionRefusal {
-    /// What the checkers are told; nil if it depends on nothing that the store holds.
+    /// The rejection in the checkers' format, or nil if it does not depend on the store's contents.
     var recorded: HistoryOperation.Refusal? {
         switch self {
         case .conditionsFailed(let failed): .conditions(failed.map(\.recorded))
         case .step(let place, .notAnInteger): .step(at: place, .notAnInteger)
         case .step(let place, .overflow): .step(at: place, .overflow)
         case .step(_, .queue), .step(_, .full), .step(_, .leaseNotFound):
-            preconditionFailure("no part of a history: \(self)")
+            preconditionFailure("cannot be recorded in a history: \(self)")
         case .overlap, .tooMuchRead: nil
         }
     }
 }
 
 extension TransactionOutcome {
-    /// What it did. Of a dry one only revisions up to `last` are told: later ones there are not.
+    /// Returns the outcome in the checkers' format. For a dry run, revisions after `last` are omitted,
+    /// because they do not exist.
     func recorded(upTo last: Revision?) -> HistoryOperation.TransactionAnswer {
         HistoryOperation.TransactionAnswer(
             succeeded: succeeded, results: results.map { $0.recorded(upTo: last) },
@@ -108,7 +110,7 @@ extension TransactionOutcome.Result {
             return .deleted(count, revision: count > 0 ? known(revision) : nil)
         case .wrote(.incremented(let value, let revision, let version)):
             return .incremented(value, revision: known(revision), version: version)
-        case .wrote: preconditionFailure("no step does this: \(self)")
+        case .wrote: preconditionFailure("unexpected result for a transaction step: \(self)")
         case .item(let item): return item.map { .found(sighting($0)) } ?? .absent
         case .items(let items, _):
             return .items(
@@ -117,7 +119,7 @@ extension TransactionOutcome.Result {
         }
     }
 
-    /// Whether it changed anything.
+    /// Whether the step changed the state.
     var hasChanged: Bool {
         switch self {
         case .wrote(.put), .wrote(.incremented): true
@@ -129,14 +131,14 @@ extension TransactionOutcome.Result {
 }
 
 extension Outcome {
-    /// What a transaction that was only evaluated would have done at a revision.
+    /// Returns the outcome of a transaction that was only evaluated at `revision`, in the checkers' format.
     func recorded(evaluatedAt revision: Revision) -> HistoryOperation.Outcome {
         switch self {
         case .transaction(let outcome, _):
             return .ok(.transaction(outcome.recorded(upTo: revision)), at: revision)
         case .refused(.transaction(let refusal)):
             return refusal.recorded.map { .ok(.refused($0), at: revision) } ?? .failed("\(refusal)")
-        default: preconditionFailure("no transaction is answered so: \(self)")
+        default: preconditionFailure("unexpected outcome for a transaction: \(self)")
         }
     }
 }

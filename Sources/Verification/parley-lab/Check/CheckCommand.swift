@@ -7,7 +7,7 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Judges what clients of a cluster are told.
+/// Records a client history against a cluster and checks that it is linearizable.
 struct CheckCommand: ParsableCommand {
     static let configuration = CheckOptions.configuration
 
@@ -36,7 +36,7 @@ struct CheckCommand: ParsableCommand {
         let (history, isCut) = try record(plan, from: start, signals)
         let failure = file.write(history)
         if let failure { tell("cannot write \(file.path): \(failure.reason)") }
-        if isCut { tell("the number of operations has come to its limit; see --operations") }
+        if isCut { tell("the operation limit was reached; see --operations") }
         do {
             try conclude(history, file: failure == nil ? file.path : nil, signals)
         } catch let code as ExitCode {
@@ -47,15 +47,15 @@ struct CheckCommand: ParsableCommand {
         if let failure = plan.clean(&client) { tell(failure) }
     }
 
-    /// Runs the clients, then asks every endpoint for everything. Tells, too, whether the number of
-    /// operations ended them.
+    /// Runs the clients, then reads all keys from every endpoint. Also returns whether the operation limit
+    /// ended the run.
     private func record(
         _ plan: CheckPlan, from start: Revision, _ signals: borrowing SignalSource
     ) throws -> (History, isCut: Bool) {
         try Self.running { () throws(SystemError) in
             var run = try CheckRun(plan)
             let ending = try run.runClients(signals: signals) { tell($0) }
-            for name in run.readEverything() { tell("\(name) gave no answer at the end") }
+            for name in run.readEverything() { tell("\(name) did not respond to the final read") }
             let tally = run.tally
             if !tally.refused.isEmpty { tell("refused: \(CheckTally.words(tally.refused))") }
             if !tally.unknown.isEmpty { tell("unknown: \(CheckTally.words(tally.unknown))") }
@@ -63,20 +63,20 @@ struct CheckCommand: ParsableCommand {
         }
     }
 
-    /// Judges, tells the verdict and throws the exit code.
+    /// Checks the history and prints the verdict. Throws an exit code unless the history is linearizable.
     private func conclude(
         _ history: History, file: String?, _ signals: borrowing SignalSource
     ) throws {
         guard history.operations.contains(where: { if case .ok = $0.outcome { true } else { false } }) else {
             throw Self.noVerdict("no operation was answered")
         }
-        tell("judging \(history.operations.count) operations")
+        tell("checking \(history.operations.count) operations")
         let result = try Self.running { () throws(SystemError) in
             try CheckJudge.judge(history, budget: output.steps, signals: signals)
         }
         guard let result else {
             let place = file.map { "; the history is in \($0)" } ?? ""
-            throw Self.noVerdict("stopped while judging\(place)")
+            throw Self.noVerdict("interrupted while checking\(place)")
         }
         let report = CheckReport(
             history: history, judgement: result.judgement, time: result.time, file: file)
@@ -88,12 +88,13 @@ struct CheckCommand: ParsableCommand {
         }
     }
 
-    /// A line on how it goes.
+    /// Prints a progress line.
     private func tell(_ line: String) {
         Terminal.write(line + "\n", to: output.json ? STDERR_FILENO : STDOUT_FILENO)
     }
 
-    /// Runs what needs the system. What the system refuses is no verdict: exit code 1 means a violation.
+    /// Runs `body` and reports a system error as "no verdict", because exit code 1 is reserved for
+    /// violations.
     static func running<Result: ~Copyable>(
         _ body: () throws(SystemError) -> Result
     ) throws(CommandFailure) -> Result {
@@ -110,7 +111,7 @@ struct CheckCommand: ParsableCommand {
 
     // MARK: The cluster
 
-    /// What to do, as the options and the environment say.
+    /// Builds the plan from the options and the environment.
     func plan(_ environment: Environment) throws(CommandFailure) -> CheckPlan {
         let prefix = target.prefix ?? "parley-check/\(hexadecimal(Entropy.seed() >> 32, digits: 8))/"
         return CheckPlan(
@@ -125,7 +126,7 @@ struct CheckCommand: ParsableCommand {
 }
 
 extension CheckPlan {
-    /// The store's revision before the check; the keys of the check must not exist.
+    /// Returns the store's revision before the check. Fails if any key with the check's prefix exists.
     func startRevision(_ client: inout ClusterClient<CurlTransport>) throws(CommandFailure) -> Revision {
         let page: ListPage
         do throws(ClientError) {
@@ -137,18 +138,18 @@ extension CheckPlan {
             throw .usage("--prefix: there are keys that begin with \(keys.prefix)")
         }
         guard let revision = page.revision else {
-            throw CheckCommand.noVerdict("the cluster tells no revision")
+            throw CheckCommand.noVerdict("the cluster did not report a revision")
         }
         return revision
     }
 
-    /// Takes the check's keys away, or says why it could not.
+    /// Deletes the check's keys. Returns an error message on failure.
     func clean(_ client: inout ClusterClient<CurlTransport>) -> String? {
         do throws(ClientError) {
             _ = try client.succeed(Call("DELETE", "/kv", query: [("prefix", keys.prefix)]))
             return nil
         } catch {
-            return "the keys under \(keys.prefix) could not be taken away: \(error)"
+            return "the keys under \(keys.prefix) could not be deleted: \(error)"
         }
     }
 }

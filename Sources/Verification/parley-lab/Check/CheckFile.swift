@@ -1,22 +1,18 @@
-// The file that a history is kept in.
-
 import CLISupport
 import Glibc
 import Linearizability
 import Platform
 import Primitives
 
-/// A file for a history.
+/// A history file.
 struct CheckFile: ~Copyable {
-    /// A history larger than this is not read, because it would not fit into the memory of most machines.
+    /// The maximum file size. A larger history would not fit in the memory of most machines.
     private static let limit = 2 << 30
 
-    /// Its path.
     let path: String
     private let descriptor: Descriptor
 
-    /// Makes the file, or opens it if it is there, before there is anything to write: so that nobody waits
-    /// for a check whose history can not be kept.
+    /// Creates or opens the file up front, so that an unwritable path fails before the check runs.
     init(_ path: String) throws(CommandFailure) {
         self.path = path
         do throws(SystemError) {
@@ -26,7 +22,7 @@ struct CheckFile: ~Copyable {
         }
     }
 
-    /// Replaces the contents; answers what went wrong.
+    /// Replaces the file's contents, and returns the error if that fails.
     func write(_ history: History) -> SystemError? {
         do throws(SystemError) {
             try descriptor.resize(to: 0)
@@ -37,12 +33,12 @@ struct CheckFile: ~Copyable {
         }
     }
 
-    /// A name that says when.
+    /// Returns a timestamped file name.
     static func name(at time: WallTime) -> String {
         "parley-check-" + time.rfc3339.filter { $0.isLetter || $0.isNumber } + ".jsonl"
     }
 
-    /// Reads a history. What can not be read or is none is a mistake of the command line.
+    /// Reads a history. An unreadable or invalid file is a usage error.
     static func read(_ path: String) throws(CommandFailure) -> History {
         var bytes: [UInt8]?
         do throws(SystemError) {
@@ -55,7 +51,7 @@ struct CheckFile: ~Copyable {
         do throws(HistoryError) {
             return try History(parsing: bytes)
         } catch {
-            throw .usage("--history: \(path) is no history: \(error)")
+            throw .usage("--history: \(path) is not a history file: \(error)")
         }
     }
 }

@@ -1,25 +1,25 @@
-// Judging takes a while: it is done on a thread of its own, so that a signal can end it.
+// Checking is slow, so it runs on its own thread and a signal can interrupt the wait.
 
 import Linearizability
 import Platform
 import Primitives
 import Synchronization
 
-/// Judges one history.
+/// Checks one history on a background thread.
 final class CheckJudge: Sendable {
     private let history: History
     private let budget: Int
     private let result = Mutex<(judgement: Judgement, time: Instant.Span)?>(nil)
     private let done: Bell
 
-    /// Judges with so many steps for each key.
+    /// `budget` is the number of search steps per key.
     private init(_ history: History, budget: Int) throws(SystemError) {
         self.history = history
         self.budget = budget
         done = try Bell()
     }
 
-    /// Waits for the judgement and how long it took; nil if a signal came first.
+    /// Returns the verdicts and the time taken, or nil if a signal arrives first.
     static func judge(
         _ history: History, budget: Int, signals: borrowing SignalSource
     ) throws(SystemError) -> (judgement: Judgement, time: Instant.Span)? {

@@ -1,29 +1,29 @@
-// What the clients of a check ask for. Values without clocks and connections: the same seed draws the same.
+// The workload of a check. It uses no clocks or connections, so a seed determines the operations.
 
 import Linearizability
 import Primitives
 
-/// The keys of a check: few at a time, so that clients contend for them, and all of them fresh after a while.
-/// To search the history of one key takes time and memory that grow with its length, so none gets long.
+/// The keys of a check. Only a few are in use at a time, so that clients contend for them. They are replaced
+/// periodically, because the search's time and memory grow with the length of each key's history.
 struct CheckKeys: Sendable {
-    /// How many operations a key gets, about, before it is given up.
+    /// The approximate number of operations on a key before it is retired.
     static let operationsPerKey = 500
 
-    /// What all keys begin with.
+    /// The prefix of all keys.
     var prefix: String
-    /// How many there are at a time.
+    /// The number of keys in use at a time.
     var count: Int
 
-    /// The last of them hold numbers, the others text.
+    /// The number of keys that hold counters. They come last, and the others hold text.
     var counters: Int { count / 4 }
 
-    /// The keys' generation when so many operations were begun.
+    /// Returns the key generation in use after this many operations have started.
     func generation(at operation: Int) -> Int { operation / (count * Self.operationsPerKey) }
 
-    /// What the keys of a generation begin with.
+    /// Returns the key prefix of a generation.
     func folder(_ generation: Int) -> [UInt8] { Array("\(prefix)\(generation)/".utf8) }
 
-    /// The keys of a generation, text before numbers.
+    /// Returns the keys of a generation, text keys first.
     func keys(_ generation: Int) -> [[UInt8]] {
         (0..<count).map { number in
             let letter = number < count - counters ? "k" : "n"
@@ -32,17 +32,17 @@ struct CheckKeys: Sendable {
     }
 }
 
-/// How often what is asked.
+/// The proportions of operation types.
 struct CheckMix: Sendable {
-    /// Of 100 operations, how many are reads.
+    /// The percentage of operations that are reads.
     var reads: Int
-    /// Of 100 reads, how many may be stale.
+    /// The percentage of reads that may be stale.
     var stale: Int
 }
 
-/// One client: draws an operation after the other, and makes conditions of what it was told.
+/// Generates one client's operations, building conditions from earlier responses.
 struct CheckClient: Sendable {
-    /// Its number, from 0.
+    /// The client's 0-based index.
     let number: Int
     private let mix: CheckMix
     private let keySet: CheckKeys
@@ -50,7 +50,7 @@ struct CheckClient: Sendable {
     private var generation = -1
     private var folder: [UInt8] = []
     private var keys: [[UInt8]] = []
-    /// By key: the revision it was last told of; 0 if there was no key, nil if it has not heard of it.
+    /// The last revision seen for each key: 0 if the key was absent, or nil if unknown.
     private var known: [UInt64?] = []
     private var valueCount = 0
 
@@ -61,23 +61,23 @@ struct CheckClient: Sendable {
         random = SeededGenerator(seed: seed ^ (UInt64(number) + 1) &* 0x9e37_79b9_7f4a_7c15)
     }
 
-    // MARK: Where and when
+    // MARK: Endpoints and pacing
 
-    /// Chooses an endpoint. A third of the clients stay with one: an order that only one node gets wrong
-    /// shows best to those who ask nobody else.
+    /// Chooses an endpoint. A third of the clients always use the same one, which best exposes ordering bugs
+    /// on a single node.
     mutating func endpoint(of count: Int) -> Int {
         number % 3 == 0 ? number / 3 % count : Int(random.next(below: UInt64(count)))
     }
 
-    /// A span about as long as this one: from half of it to half as much again.
+    /// Returns a random duration between 0.5 and 1.5 times `span`.
     mutating func pause(about span: Instant.Span) -> Instant.Span {
         let half = max(1, span.nanoseconds / 2)
         return Instant.Span(nanoseconds: half) + random.next(in: .zero..<Instant.Span(nanoseconds: 2 * half))
     }
 
-    // MARK: What
+    // MARK: Operations
 
-    /// The next operation, when so many were begun by all clients.
+    /// Returns the next operation. `operation` is the number that all clients have started so far.
     mutating func next(at operation: Int) -> HistoryOperation.Action {
         let current = keySet.generation(at: operation)
         if current != generation {
@@ -95,7 +95,7 @@ struct CheckClient: Sendable {
         switch below(20) {
         case 0, 1: return .list(.prefix(folder), freshness)
         case 2:
-            // What a store has told of a revision it must be able to tell again.
+            // A read at a previously reported revision must return the same data.
             guard let revision = known[key], revision > 0 else { fallthrough }
             return .get(keys[key], .at(Revision(revision)))
         default: return .get(keys[key], freshness)
@@ -119,7 +119,7 @@ struct CheckClient: Sendable {
         default:
             guard keySet.counters > 0 else { return .put(keys[text], value: value()) }
             let counter = keys.count - keySet.counters + below(keySet.counters)
-            // Of two kinds, so that a sum tells which of those with an unknown outcome happened.
+            // Two different amounts let a sum reveal which increments with unknown outcomes took effect.
             return .increment(keys[counter], by: below(4) == 0 ? 100 : 1)
         }
     }
@@ -129,7 +129,7 @@ struct CheckClient: Sendable {
         return .revision(Revision(revision))
     }
 
-    /// A value that nobody else writes, and this client only once.
+    /// Returns a value that is unique across all clients.
     private mutating func value() -> [UInt8] {
         valueCount += 1
         return Array("c\(number).\(valueCount)".utf8)
@@ -137,9 +137,9 @@ struct CheckClient: Sendable {
 
     private mutating func below(_ bound: Int) -> Int { Int(random.next(below: UInt64(bound))) }
 
-    // MARK: What it learns
+    // MARK: Responses
 
-    /// Remembers what an answer told of a key.
+    /// Records the key revision in a response.
     mutating func learn(_ action: HistoryOperation.Action, _ outcome: HistoryOperation.Outcome) {
         guard case .ok(let answer, _) = outcome else { return }
         switch (action, answer) {

@@ -1,4 +1,4 @@
-// What all clients of a check share: the history as it grows, and when to stop.
+// The state that all clients of a check share: the history so far and the stop signal.
 
 import CLISupport
 import Linearizability
@@ -6,15 +6,15 @@ import Platform
 import Primitives
 import Synchronization
 
-/// Counts of what became of operations.
+/// Counts of operation outcomes.
 struct CheckTally: Sendable {
     var begun = 0
     var answered = 0
-    /// By cause.
+    /// Rejected operations by cause.
     var refused: [String: Int] = [:]
-    /// By cause.
+    /// Unknown outcomes by cause.
     var unknown: [String: Int] = [:]
-    /// By endpoint: how many operations it answered.
+    /// The number of responses from each endpoint.
     var byEndpoint: [Int]
 
     var refusedCount: Int { refused.values.reduce(0, +) }
@@ -32,16 +32,16 @@ struct CheckTally: Sendable {
         }
     }
 
-    /// Causes with their counts, the most frequent first.
+    /// Formats causes with their counts, most frequent first.
     static func words(_ causes: [String: Int]) -> String {
         causes.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.key) \($0.value)" }
             .joined(separator: ", ")
     }
 }
 
-/// The record that the threads of a check share.
+/// The thread-safe record of a check.
 final class CheckRecord: Sendable {
-    /// An operation that has begun.
+    /// A started operation.
     struct Begun {
         var id: Int
         var action: HistoryOperation.Action
@@ -52,22 +52,22 @@ final class CheckRecord: Sendable {
         var tally: CheckTally
         var nextProcess: Int
         var running: Int
-        /// No client begins another operation.
+        /// Whether clients must stop starting operations.
         var isEnding = false
-        /// What comes now is too late: the history has been taken.
+        /// Whether the history has been taken, after which results are ignored.
         var isTaken = false
     }
 
-    /// Rings when the clients are to end, and goes on ringing.
+    /// Signaled when the clients must stop, and stays signaled.
     let ending: Bell
-    /// Rings when the last client has ended.
+    /// Signaled when the last client has stopped.
     let ended: Bell
     private let contents: Mutex<Contents>
     private let names: [String]
     private let limit: Int
     private let origin = Clock.now()
 
-    /// A record for so many clients of endpoints with these names, for so many operations at most.
+    /// Creates a record for at most `limit` operations. `endpoints` holds the endpoint names.
     init(clients: Int, endpoints: [String], limit: Int, isExclusive: Bool) throws(SystemError) {
         ending = try Bell()
         ended = try Bell()
@@ -79,7 +79,7 @@ final class CheckRecord: Sendable {
                 tally: CheckTally(endpoints: endpoints.count), nextProcess: clients, running: clients))
     }
 
-    /// Notes an operation that is about to be sent, drawn when its number is known. Nil if the check ends.
+    /// Generates and records an operation that is about to be sent. Returns nil if the check is ending.
     func begin(
         process: Int, endpoint: Int, _ draw: (_ begun: Int) -> HistoryOperation.Action
     ) -> Begun? {
@@ -89,7 +89,7 @@ final class CheckRecord: Sendable {
         }
     }
 
-    /// Notes an operation after the clients have ended.
+    /// Records an operation that starts after the clients have stopped.
     func beginFinal(
         process: Int, endpoint: Int, _ action: HistoryOperation.Action
     ) -> Begun {
@@ -104,7 +104,7 @@ final class CheckRecord: Sendable {
         return Begun(id: id, action: action)
     }
 
-    /// Notes what came of an operation.
+    /// Records an operation's outcome.
     func finish(_ operation: Begun, _ result: CheckOutcome, at endpoint: Int) {
         contents.withLock { contents in
             guard !contents.isTaken else { return }
@@ -113,8 +113,8 @@ final class CheckRecord: Sendable {
         }
     }
 
-    /// A process number that nobody has had. A client whose operation may still take effect goes on under a
-    /// new one, as if that operation's process had died over it (Jepsen's convention).
+    /// Returns an unused process number. After an unknown outcome, a client continues under a new number as
+    /// if its process had crashed (Jepsen's convention).
     func newProcess() -> Int {
         contents.withLock { contents in
             contents.nextProcess += 1
@@ -122,16 +122,16 @@ final class CheckRecord: Sendable {
         }
     }
 
-    /// Whether the clients are to end.
+    /// Whether the clients must stop.
     var isEnding: Bool { contents.withLock { $0.isEnding } }
 
-    /// Lets no client begin another operation.
+    /// Stops the clients from starting further operations.
     func end() {
         contents.withLock { $0.isEnding = true }
         ending.ring()
     }
 
-    /// A client has ended.
+    /// Records that a client has stopped.
     func leave() {
         let isLast = contents.withLock { contents in
             contents.running -= 1
@@ -143,7 +143,7 @@ final class CheckRecord: Sendable {
     /// The counts so far.
     var tally: CheckTally { contents.withLock { $0.tally } }
 
-    /// The history. What clients still wait for then stays unknown.
+    /// Finalizes and returns the history. Operations still in flight keep an unknown outcome.
     func take() -> History {
         contents.withLock { contents in
             contents.isTaken = true
@@ -151,6 +151,6 @@ final class CheckRecord: Sendable {
         }
     }
 
-    /// The time as the history has it: nanoseconds since the record was made.
+    /// The history's clock: nanoseconds since the record was created.
     var time: Int64 { (Clock.now() - origin).nanoseconds }
 }

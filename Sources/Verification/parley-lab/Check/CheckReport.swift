@@ -1,20 +1,20 @@
-// What a check has found, for people and for programs.
+// The result of a check, as text and as JSON.
 
 import CLISupport
 import JSON
 import Linearizability
 import Primitives
 
-/// The verdict on a history with what it rests on.
+/// The verdict on a history, with supporting details.
 struct CheckReport: Sendable {
     var history: History
     var judgement: Judgement
-    /// How long the judging took.
+    /// The time spent checking.
     var time: Instant.Span
-    /// Where the history is kept; nil if it could not be written.
+    /// The path of the history file, or nil if it could not be written.
     var file: String?
 
-    /// The verdict in a word.
+    /// Returns the verdict's one-word name.
     static func word(_ verdict: Verdict) -> String {
         switch verdict {
         case .linearizable: "linearizable"
@@ -23,14 +23,14 @@ struct CheckReport: Sendable {
         }
     }
 
-    // MARK: For people
+    // MARK: Text
 
-    /// Counts, the verdict, and the evidence if there is any against the store.
+    /// The counts, the verdict, and any counterexample.
     var text: String {
         var text = Self.table(history)
-        text += "\nverdict: \(Self.word(judgement.verdict)) (judged in \(Self.seconds(time)) s)\n"
-        text += "  in the order of the revisions: \(Self.words(judgement.revisions))\n"
-        text += "  by a search that does not believe revisions: \(Self.words(judgement.search))\n"
+        text += "\nverdict: \(Self.word(judgement.verdict)) (checked in \(Self.seconds(time)) s)\n"
+        text += "  replay in revision order: \(Self.words(judgement.revisions))\n"
+        text += "  search that ignores revision order: \(Self.words(judgement.search))\n"
         if judgement.agreement == .contradiction {
             text += "  The two contradict each other: one of the checkers is wrong. Please report it.\n"
         }
@@ -44,7 +44,7 @@ struct CheckReport: Sendable {
         return word(verdict)
     }
 
-    /// A line for each kind of operation.
+    /// Formats a table with one row per operation type.
     private static func table(_ history: History) -> String {
         var counts: [Kind: [Int]] = [:]
         for operation in history.operations {
@@ -65,7 +65,7 @@ struct CheckReport: Sendable {
         return Terminal.table([["OPERATION", "COUNT", "ANSWERED", "REFUSED", "UNKNOWN"]] + rows)
     }
 
-    /// Operations as the table counts them.
+    /// The operation types in the table.
     private enum Kind: String, CaseIterable {
         case get, staleGet = "get, may be stale", pastGet = "get of a revision", list
         case staleList = "list, may be stale", put, conditionalPut = "put with a condition", delete
@@ -97,9 +97,9 @@ struct CheckReport: Sendable {
         return "\(tenths / 10).\(tenths % 10)"
     }
 
-    // MARK: For programs
+    // MARK: JSON
 
-    /// One JSON object in one line.
+    /// The report as a single-line JSON object.
     var json: [UInt8] {
         var writer = JSONWriter()
         writer.beginObject()

@@ -1,5 +1,5 @@
-// A check of a live cluster: clients on threads of their own, each with one operation under way; at the end
-// every endpoint is asked for everything.
+// Runs a check against a live cluster. Each client has its own thread and one operation in flight. At the
+// end, all keys are read from every endpoint.
 
 import CLISupport
 import Glibc
@@ -8,41 +8,41 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// What a check does to a cluster.
+/// The workload and settings of a check.
 struct CheckPlan: Sendable {
     var endpoints: [Endpoint]
     var clients: Int
     var keys: CheckKeys
     var mix: CheckMix
     var seed: UInt64
-    /// How long clients go on.
+    /// How long the clients run.
     var duration: Instant.Span
-    /// How many operations there are at most.
+    /// The maximum number of operations.
     var operations: Int
-    /// How many of them a second; nil: as fast as it goes.
+    /// Operations per second, or nil for no limit.
     var rate: Double?
-    /// How long one may take.
+    /// The timeout of each operation.
     var timeout: Instant.Span
-    /// Whether nobody else changes the store meanwhile.
+    /// Whether the check is the only writer to the store.
     var isExclusive: Bool
-    /// If there are any, each client stays with one endpoint and one of these: who waits for an answer of one
-    /// kind says nothing about another.
+    /// If not empty, each client uses one endpoint and one of these mixes, so that waiting on one type of
+    /// operation does not distort the measurement of another.
     var specialties: [CheckMix] = []
-    /// How long a client waits, about, after it got no answer.
+    /// The approximate delay after an operation fails or has an unknown outcome.
     var patience = Instant.Span.milliseconds(60)
 
-    /// What a client asks for.
+    /// Returns the operation mix of a client.
     func mix(of client: Int) -> CheckMix {
         specialties.isEmpty ? mix : specialties[client / endpoints.count % specialties.count]
     }
 
-    /// What endpoints are called in the history: their URLs without `http://`.
+    /// The endpoint names in the history: their URLs without `http://`.
     var names: [String] {
         endpoints.map { $0.url.hasPrefix("http://") ? String($0.url.dropFirst(7)) : $0.url }
     }
 }
 
-/// Makes one request after the other and notes what came of them. Belongs to one thread.
+/// Sends requests one at a time and records their outcomes. Confined to one thread.
 private struct CheckSender {
     let plan: CheckPlan
     let record: CheckRecord
@@ -53,8 +53,8 @@ private struct CheckSender {
         self.record = record
     }
 
-    /// Carries an operation out. The node is told a shorter time than the client waits, so that it is the
-    /// node that says what became of it.
+    /// Performs an operation. The node gets a shorter timeout than the client, so that the node reports the
+    /// outcome.
     func send(_ operation: CheckRecord.Begun, to endpoint: Int) -> HistoryOperation.Outcome {
         let attempt = transport.perform(
             operation.action.call(timeout: plan.timeout), at: plan.endpoints[endpoint],
@@ -77,7 +77,7 @@ private struct CheckThread: Sendable {
             Instant.Span(nanoseconds: Int64(Double(plan.clients) * 1e9 / rate))
         }
         var process = client.number
-        // At a fixed rate the first operations are spread, too.
+        // With a rate limit, stagger the first operations too.
         var due = Clock.now() + (interval.map { client.pause(about: $0) } ?? .zero)
         while true {
             while Clock.now() < due, !record.isEnding { record.ending.wait(until: due) }
@@ -96,7 +96,7 @@ private struct CheckThread: Sendable {
             case .failed: break
             case .unknown: process = record.newProcess()
             }
-            // Whoever got no answer asks less: a history of nothing but refusals says nothing.
+            // Back off after a failure, because a history of only rejections proves nothing.
             due = max(due, now + client.pause(about: plan.patience))
         }
         record.leave()
@@ -105,22 +105,21 @@ private struct CheckThread: Sendable {
 
 /// Runs the clients of one check.
 struct CheckRun: ~Copyable {
-    /// Why the clients ended.
+    /// Why the clients stopped.
     enum Ending { case time, operations, signal }
 
     private static let signalToken: UInt64 = 0
     private static let endedToken: UInt64 = 1
-    /// How often to tell how it goes.
+    /// The interval between progress lines.
     private static let progressInterval = Instant.Span.seconds(5)
-    /// How long an endpoint may take to answer at the end.
+    /// How long to wait for endpoints during the final read.
     private static let settlingTime = Instant.Span.seconds(10)
 
     private let plan: CheckPlan
-    /// What the clients share.
+    /// The state that the clients share.
     let record: CheckRecord
     private var poller: Poller
 
-    /// Starts nothing yet.
     init(_ plan: CheckPlan) throws(SystemError) {
         let record = try CheckRecord(
             clients: plan.clients, endpoints: plan.names, limit: plan.operations,
@@ -134,15 +133,15 @@ struct CheckRun: ~Copyable {
     /// The counts so far.
     var tally: CheckTally { record.tally }
 
-    /// What was recorded; nothing is added to it any more.
+    /// Finalizes and returns the history.
     func history(from start: Revision) -> History {
         var history = record.take()
         history.startRevision = start
         return history
     }
 
-    /// Runs the clients until the time is up, enough was asked or a signal came, and waits until they have
-    /// ended. `tell` gets a line about every five seconds.
+    /// Runs the clients until the time or operation limit is reached or a signal arrives, and waits for them
+    /// to stop. `log` receives a progress line about every five seconds.
     mutating func runClients(
         signals: borrowing SignalSource, tell: (String) -> Void
     ) throws(SystemError) -> Ending {
@@ -172,7 +171,7 @@ struct CheckRun: ~Copyable {
                 if let ending { return ending }
                 ending = isSignalled ? .signal : .time
                 record.end()
-                // What is under way ends by its own time limit; the look-up of a name may not.
+                // Requests in flight have their own timeouts, but a DNS lookup may hang.
                 deadline = now + plan.timeout + .seconds(5)
             }
             if now >= nextLine {
@@ -190,8 +189,8 @@ struct CheckRun: ~Copyable {
             + "\(tally.refusedCount) refused, \(tally.unknownCount) unknown; answers of \(counts)"
     }
 
-    /// Reads all keys on every endpoint, so that nothing stays unseen. Names the endpoints that gave no
-    /// answer in time.
+    /// Reads all keys from every endpoint, so that the final state is observed. Returns the endpoints that
+    /// did not respond in time.
     func readEverything() -> [String] {
         let sender = CheckSender(plan, record)
         let process = record.newProcess()
@@ -211,7 +210,7 @@ struct CheckRun: ~Copyable {
                 usleep(200_000)
             }
             if generation <= last { silent.append(plan.names[endpoint]) }
-            // Those that are down take their time together, not each.
+            // Endpoints that are down share one deadline rather than each getting the full time.
             deadline = max(deadline, Clock.now() + .seconds(1))
         }
         return silent

@@ -1,11 +1,11 @@
-// Operations of a history as requests to a node, and what became of a request as an outcome. This is where a
-// checker could wrong a store: whatever is not certain is unknown, for an unknown outcome convicts nobody.
+// Converts history operations to HTTP requests, and responses to outcomes. A mistake here could report a
+// false violation, so anything uncertain becomes an unknown outcome, which cannot cause one.
 //
-//   what happened                                                 outcome
-//   2xx, and 404, 412, 422 if it is the store that decided so     ok
-//   a problem with applied "no"                                   failed: certainly not applied
+//   result                                                        outcome
+//   2xx, or a 404, 412 or 422 decided by the store                ok
+//   a problem response with applied "no"                          failed: definitely not applied
 //   the request never reached the node                            failed
-//   no answer, a problem without that label, nonsense             unknown
+//   no response, any other problem, or an invalid response        unknown
 
 import JSON
 import Linearizability
@@ -13,7 +13,7 @@ import ParleyClient
 import Primitives
 
 extension HistoryOperation.Action {
-    /// The request; the node is given so long for it.
+    /// Returns the HTTP request, with `timeout` as the server-side timeout.
     func call(timeout: Instant.Span) -> Call {
         var call = bareCall
         call.query.append(("timeout", "\(max(1, timeout.milliseconds))ms"))
@@ -37,7 +37,7 @@ extension HistoryOperation.Action {
         case .increment(let key, let by):
             return Call("POST", Call.keyPath(key), query: [("op", "incr"), ("by", "\(by)")])
         case .list, .deleteRange, .batch, .transaction:
-            preconditionFailure("no client of a check asks this: \(self)")
+            preconditionFailure("check clients do not send this operation: \(self)")
         }
     }
 }
@@ -63,15 +63,15 @@ extension HistoryOperation.Condition {
     }
 }
 
-// MARK: - What came of it
+// MARK: - Outcomes
 
-/// What became of a request.
+/// The outcome of a request.
 struct CheckOutcome {
     var outcome: HistoryOperation.Outcome
-    /// Of what is refused or unknown: why, in a word or two that many operations share.
+    /// For a rejected or unknown outcome, a short cause by which operations are grouped.
     var cause = ""
 
-    /// Judges an attempt to carry an action out.
+    /// Classifies the result of a request.
     static func judge(_ attempt: Attempt, _ action: HistoryOperation.Action) -> CheckOutcome {
         switch attempt {
         case .failed(let reason, let mayHaveArrived):
@@ -82,7 +82,7 @@ struct CheckOutcome {
             if let decided = answer.outcome(of: action) { return CheckOutcome(outcome: decided) }
             if answer.status < 300 {
                 return CheckOutcome(
-                    isSettled: false, "status \(answer.status) with an answer that makes no sense",
+                    isSettled: false, "status \(answer.status) with an invalid response",
                     cause: "nonsense")
             }
             let problem = Problem(answer)
@@ -102,7 +102,7 @@ struct CheckOutcome {
 }
 
 extension ParleyClient.Answer {
-    /// What the store said; nil if this is not the store's word, or can not be understood.
+    /// Returns the store's result, or nil if the response did not come from the store or is invalid.
     fileprivate func outcome(of action: HistoryOperation.Action) -> HistoryOperation.Outcome? {
         switch status {
         case 200, 201: return success(of: action)
@@ -111,7 +111,7 @@ extension ParleyClient.Answer {
         }
     }
 
-    /// The revision of the state that a read was answered from.
+    /// Returns the revision at which a read was served.
     private func revisionRead(by action: HistoryOperation.Action) -> Revision? {
         if case .get(_, .at(let revision)) = action { return revision }
         return number("parley-revision").map { Revision($0) }
@@ -178,7 +178,7 @@ extension ParleyClient.Answer {
         case (.put(_, _, _?), "precondition_failed"), (.delete(_, _?, _), "precondition_failed"):
             let current = (try? json())?.number("current_revision").map { Revision($0) }
             return .ok(.refused(.condition(current.map { .revision($0) } ?? .absent)))
-        // The sums of a check are far from the end of the range.
+        // A check's sums are far from overflowing.
         case (.increment, "invalid"): return .ok(.refused(.notAnInteger))
         default: return nil
         }

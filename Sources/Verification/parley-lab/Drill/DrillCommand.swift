@@ -8,11 +8,11 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Disturbs a cluster, and measures how long its clients were without it.
+/// Injects a fault into a cluster and measures how long clients go without service.
 struct DrillCommand: ParsableCommand {
     static let configuration = DrillOptions.configuration
 
-    /// Clients of each node, and what they ask in a second.
+    /// The number of clients per node, and their combined requests per second.
     private static let clients = 10
     private static let rate = 400.0
     private static let specialties: [CheckMix] = {
@@ -42,12 +42,15 @@ struct DrillCommand: ParsableCommand {
         let (history, end) = try disturb(cluster, plan, log, signals, from: start)
         let told = log.all
         if let failure = told.failure { throw CheckCommand.noVerdict(failure) }
-        guard told.begun != nil else { throw CheckCommand.noVerdict("stopped before anything happened") }
+        guard told.begun != nil else {
+            throw CheckCommand.noVerdict("interrupted before the fault was injected")
+        }
         try conclude(history, told, cluster, plan, end, file, signals)
         if let failure = plan.clean(&client) { tell(failure) }
     }
 
-    /// Runs the clients and what happens meanwhile. Answers when the clients ended, too.
+    /// Runs the clients while injecting the fault. Returns the history and the time at which the clients
+    /// stopped.
     private func disturb(
         _ cluster: DrillCluster, _ plan: CheckPlan, _ log: DrillLog, _ signals: borrowing SignalSource,
         from start: Revision
@@ -70,15 +73,15 @@ struct DrillCommand: ParsableCommand {
             }
             let end = record.time
             record.end()
-            // Nobody leaves before the cluster is as it was.
+            // Do not exit until the fault has been undone.
             thread.join()
             _ = try ending.get()
-            for name in run.readEverything() { log.fail("\(name) gave no answer at the end") }
+            for name in run.readEverything() { log.fail("\(name) did not respond to the final read") }
             return (run.history(from: start), end)
         }
     }
 
-    /// Judges, tells what was found, and throws the exit code.
+    /// Checks the history and prints the report. Throws an exit code on failure.
     private func conclude(
         _ history: History, _ log: DrillLog.Contents, _ cluster: DrillCluster, _ plan: CheckPlan,
         _ end: Int64, _ file: consuming CheckFile?, _ signals: borrowing SignalSource
@@ -86,7 +89,7 @@ struct DrillCommand: ParsableCommand {
         let result = try CheckCommand.running { () throws(SystemError) in
             try CheckJudge.judge(history, budget: 12_000_000, signals: signals)
         }
-        guard let result else { throw CheckCommand.noVerdict("stopped while judging") }
+        guard let result else { throw CheckCommand.noVerdict("interrupted while checking") }
         var path: String?
         if case .linearizable = result.judgement.verdict, options.out == nil {
         } else {
@@ -109,7 +112,7 @@ struct DrillCommand: ParsableCommand {
         }
         switch result.judgement.verdict {
         case .linearizable:
-            guard report.isOver else { throw CheckCommand.noVerdict("not every node answers again") }
+            guard report.isOver else { throw CheckCommand.noVerdict("not every node has recovered") }
         case .violation:
             tell("the keys under \(plan.keys.prefix) are left as they are")
             throw ExitCode(ExitStatus.failure.rawValue)
@@ -136,14 +139,14 @@ struct DrillCommand: ParsableCommand {
 
     private func tell(_ line: String) { Self.tell(line, options) }
 
-    /// A line on how it goes.
+    /// Prints a progress line.
     private static func tell(_ line: String, _ options: DrillOptions) {
         Terminal.write(line + "\n", to: options.json ? STDERR_FILENO : STDOUT_FILENO)
     }
 
     // MARK: The cluster
 
-    /// Finds the nodes, and refuses a cluster that should not be disturbed.
+    /// Discovers the nodes, and rejects a cluster that is not safe to drill.
     private static func examine(
         _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> DrillCluster {
@@ -158,13 +161,13 @@ struct DrillCommand: ParsableCommand {
         }
         for node in cluster.nodes { try examine(node, &client) }
         guard cluster.voters.count > 2 else {
-            throw CheckCommand.noVerdict("a drill needs three nodes that vote, and there are not so many")
+            throw CheckCommand.noVerdict("a drill needs at least three voting nodes")
         }
-        // After a start, and after another drill, that takes a moment.
+        // The cluster may need a moment to become healthy after a start or another drill.
         let deadline = Clock.now() + .seconds(10)
         while try look(&client).text("health") != "ok" {
             guard Clock.now() < deadline else {
-                throw CheckCommand.noVerdict("the cluster is not well already: see `parley members`")
+                throw CheckCommand.noVerdict("the cluster is already unhealthy: see `parley members`")
             }
             usleep(200_000)
         }
@@ -179,7 +182,7 @@ struct DrillCommand: ParsableCommand {
         } catch { throw CheckCommand.noVerdict("\(error)") }
     }
 
-    /// A node must take faults, and have none.
+    /// Requires that the node has fault injection enabled and no active faults.
     private static func examine(
         _ node: DrillCluster.Node, _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) {
@@ -189,14 +192,14 @@ struct DrillCommand: ParsableCommand {
             let problem = Problem(answer)
             guard problem.code != "feature_disabled" else {
                 throw CheckCommand.noVerdict(
-                    "\(node.name) takes no faults. Start the nodes with --enable-faults, on a cluster that "
-                        + "nobody needs")
+                    "\(node.name) has fault injection disabled. Start the nodes with --enable-faults, "
+                        + "and use only a test cluster")
             }
             guard answer.status == 200, let items = try? answer.json().items("items") else {
                 throw CheckCommand.noVerdict("\(node.name): \(problem)")
             }
             guard items.isEmpty else {
-                throw CheckCommand.noVerdict("faults act already: end them with `parley fault heal`")
+                throw CheckCommand.noVerdict("faults are already active: end them with `parley fault heal`")
             }
         }
     }

@@ -1,5 +1,4 @@
-// What happens in a drill beside its clients: one thread disturbs the cluster and puts it right again, and
-// one for each node looks who leads.
+// The background threads of a drill. One injects and undoes the fault, and one per node polls for the leader.
 
 import CLISupport
 import Commands
@@ -10,7 +9,7 @@ import Platform
 import Primitives
 import Synchronization
 
-/// What happened when. Times are those of the clients' history, in nanoseconds.
+/// The timeline of a drill. Times use the history's clock, in nanoseconds.
 final class DrillLog: Sendable {
     struct Event: Sendable {
         var time: Int64
@@ -19,9 +18,9 @@ final class DrillLog: Sendable {
 
     struct Contents: Sendable {
         var events: [Event] = []
-        /// When the cluster was disturbed, and when it was put right again; nil if it was not.
+        /// When the fault was injected and when it was undone, or nil if that has not happened.
         var begun, undone: Int64?
-        /// Why the drill could not go on, or the cluster not be put right.
+        /// Why the drill could not continue or the fault could not be undone.
         var failure: String?
         fileprivate var term: UInt64 = 0
     }
@@ -29,7 +28,7 @@ final class DrillLog: Sendable {
     private let contents = Mutex(Contents())
     private let tell: @Sendable (String) -> Void
 
-    /// A log whose lines are told as they come.
+    /// Creates a log that reports each line as it is added.
     init(tell: @escaping @Sendable (String) -> Void) { self.tell = tell }
 
     var all: Contents { contents.withLock { $0 } }
@@ -50,7 +49,7 @@ final class DrillLog: Sendable {
 
     func fail(_ reason: String) { contents.withLock { $0.failure = $0.failure ?? reason } }
 
-    /// Somebody knows this leader. What is old news to others is passed over.
+    /// Records a leader that a node reported. Terms that are already known are ignored.
     func note(leader: String, term: UInt64, at time: Int64) {
         contents.withLock {
             guard term > $0.term else { return }
@@ -70,9 +69,9 @@ final class DrillLog: Sendable {
     }
 }
 
-/// Disturbs the cluster while the clients of a check run, and puts it right, whatever happens.
+/// Injects a fault while the clients run, and always tries to undo it.
 struct DrillConductor: Sendable {
-    /// How long clients go on before and after the disturbance.
+    /// How long the clients run before and after the fault.
     static let before = Instant.Span.seconds(2)
     static let after = Instant.Span.seconds(3)
 
@@ -101,26 +100,26 @@ struct DrillConductor: Sendable {
             id = json.text("id")
             let missing = (json.items("refused") ?? []) + (json.items("unreachable") ?? [])
             if !missing.isEmpty {
-                fail("\(missing.compactMap(\.string).joined(separator: ", ")) took no fault")
+                fail("\(missing.compactMap(\.string).joined(separator: ", ")) did not accept the fault")
             }
         } catch { fail("\(error)") }
         pause(end - Clock.now())
         undo(deed, id, &client)
     }
 
-    /// Notes why the drill can't go on, and ends the clients.
+    /// Records why the drill cannot continue, and stops the clients.
     private func fail(_ reason: String) {
         log.fail(reason)
         record.end()
     }
 
-    /// Waits, but not when the clients end.
+    /// Sleeps, returning early if the clients are stopping.
     private func pause(_ span: Instant.Span) {
         let end = Clock.now() + span
         while Clock.now() < end, !record.isEnding { record.ending.wait(until: end) }
     }
 
-    /// Asks the nodes, a certain one last.
+    /// Returns a client that tries the node `name` last.
     private func client(without name: String?) -> ClusterClient<CurlTransport> {
         let nodes = cluster.nodes.filter { $0.name != name } + cluster.nodes.filter { $0.name == name }
         return ClusterClient(endpoints: nodes.map(\.endpoint), timeout: .seconds(5), carrier: CurlTransport())
@@ -136,30 +135,30 @@ struct DrillConductor: Sendable {
                 guard let node = cluster.nodes.first(where: { $0.name == name }) else { return }
                 let attempt = client.ask(Call("GET", "/livez"), at: node.endpoint)
                 if case .answered(let answer) = attempt, answer.status == 200 {
-                    return log.undo("\(name) goes on", at: record.time)
+                    return log.undo("\(name) resumes", at: record.time)
                 }
                 failure = "\(name) does not answer"
             case .heal:
-                // Who did not say under what id it took the fault may have taken it: there are no others.
+                // Without an id the fault may still be active, so delete all faults; there are no others.
                 var call = Call("DELETE", "/faults" + (id.map { "/" + percentEncoded(Array($0.utf8)) } ?? ""))
                 call.mayRepeat = true
                 do throws(ClientError) {
                     _ = try client.succeed(call)
-                    return log.undo("that is healed", at: record.time)
+                    return log.undo("the fault is healed", at: record.time)
                 } catch {
                     if case .refused(let problem) = error, problem.status == 404 {
-                        return log.undo("that has healed", at: record.time)
+                        return log.undo("the fault has expired", at: record.time)
                     }
                     failure = "\(error)"
                 }
             }
             usleep(50_000)
         } while Clock.now() < deadline
-        log.fail("the cluster could not be put right: \(failure). Faults end by themselves after a while")
+        log.fail("the fault could not be undone: \(failure). Faults expire by themselves after a while")
     }
 }
 
-/// Looks again and again whom one node takes for the leader.
+/// Polls one node for its current leader.
 struct DrillWatch: Sendable {
     let endpoint: Endpoint
     let record: CheckRecord

@@ -1,11 +1,11 @@
-// What a drill does to a cluster, as a request, and how it is undone.
+// The requests that inject each drill's fault, and how the fault is undone.
 
 import Commands
 import JSON
 import ParleyClient
 import Primitives
 
-/// The cluster that a drill is for.
+/// The cluster under test.
 struct DrillCluster: Sendable {
     struct Node: Sendable {
         var name: String
@@ -14,18 +14,18 @@ struct DrillCluster: Sendable {
 
     /// All members.
     var nodes: [Node]
-    /// Who has a vote.
+    /// The names of the voters.
     var voters: [String]
 
-    /// What to do with the node that leads now.
+    /// Returns the fault for a drill, given the current leader.
     func deed(_ kind: DrillKind, leader: String, for span: Instant.Span) -> DrillDeed {
         let others = voters.filter { $0 != leader }
         let other = others.first ?? leader
-        // If nobody is there to end a fault it ends by itself, a little later.
+        // The fault expires shortly after the drill, in case the drill cannot remove it.
         let life = Self.milliseconds(span + .seconds(10))
         switch kind {
-        case .leaderLoss: return pause(leader, "\(leader), which leads, stands still", span)
-        case .followerLoss: return pause(other, "\(other), which does not lead, stands still", span)
+        case .leaderLoss: return pause(leader, "\(leader), the leader, is paused", span)
+        case .followerLoss: return pause(other, "\(other), a follower, is paused", span)
         case .partition:
             let few = [leader] + others.prefix((voters.count - 1) / 2 - 1)
             let rest = others.filter { !few.contains($0) }
@@ -36,7 +36,7 @@ struct DrillCluster: Sendable {
                     #"{"groups":[\#(Self.list(few)),\#(Self.list(rest))]}"#), undoing: .heal)
         case .oneWay:
             return DrillDeed(
-                words: "\(other) does not hear \(leader), which leads",
+                words: "\(other) receives nothing from \(leader), the leader",
                 call: .json(
                     "/faults/partition", method: "POST", life,
                     #"{"from":\#(Self.list([leader])),"to":\#(Self.list([other]))}"#), undoing: .heal)
@@ -46,17 +46,17 @@ struct DrillCluster: Sendable {
                 call: .json("/faults/links/*/*", method: "PUT", life, #"{"delay_ms":50}"#), undoing: .heal)
         case .lossyLinks:
             return DrillDeed(
-                words: "three of ten messages between nodes are lost",
+                words: "30% of messages between nodes are lost",
                 call: .json("/faults/links/*/*", method: "PUT", life, #"{"drop":0.3}"#), undoing: .heal)
         case .slowDisk:
             return DrillDeed(
-                words: "the disk of \(leader), which leads, takes 300 ms longer for each write",
+                words: "the disk of \(leader), the leader, takes 300 ms longer for each write",
                 call: Call(
                     "POST", "/faults/nodes/\(percentEncoded(Array(leader.utf8)))/disk",
                     query: [("delay", "300ms"), ("ttl", life)], body: []), undoing: .heal)
         case .handOver:
             return DrillDeed(
-                words: "\(leader) hands leadership to \(other)",
+                words: "\(leader) transfers leadership to \(other)",
                 call: Call("POST", "/leader/transfer", query: [("to", other)], body: []), undoing: .nothing)
         }
     }
@@ -79,14 +79,14 @@ struct DrillCluster: Sendable {
     }
 }
 
-/// One disturbance.
+/// One injected fault.
 struct DrillDeed: Sendable {
     enum Undoing: Sendable {
-        /// The fault is ended by its id.
+        /// Delete the fault by its id.
         case heal
-        /// A node that stands still can't be told anything: it goes on when its time is over.
+        /// A paused node cannot receive requests, so wait until the pause expires.
         case wait(for: String)
-        /// It leaves nothing behind.
+        /// There is nothing to undo.
         case nothing
     }
 

@@ -1,18 +1,18 @@
-// What a drill has found, for people and for programs.
+// The result of a drill, as text and as JSON.
 
 import CLISupport
 import JSON
 import Linearizability
 import Primitives
 
-/// How long clients of one node, or of all, were without an answer of one kind.
+/// The longest outage for one type of operation, through one node or through any.
 struct DrillGap: Sendable, Equatable {
-    /// The longest time between two answers, in nanoseconds.
+    /// The longest time between two responses, in nanoseconds.
     var longest: Int64
-    /// Whether there was an answer again after the cluster was put right, if anybody asked for long enough.
+    /// Whether responses resumed after the fault was undone. Also true if the run ended too soon to tell.
     var isOver: Bool
 
-    /// The longest gap among answers at these times that ended after `begun`.
+    /// Finds the longest gap between response times that ends after `begun`.
     init(among answers: [Int64], from begun: Int64, undone: Int64, to end: Int64) {
         let times = answers.filter { $0 <= end }.sorted()
         longest = 0
@@ -27,14 +27,14 @@ struct DrillGap: Sendable, Equatable {
     var milliseconds: Int64 { (longest + 500_000) / 1_000_000 }
 }
 
-/// What a drill has found.
+/// The result of a drill.
 struct DrillReport: Sendable {
-    /// What clients do.
+    /// The types of operation measured.
     enum Kind: String, CaseIterable {
         case writes, reads
         case staleReads = "stale reads"
 
-        /// Nil for what is asked of the past: any node can tell that at any time.
+        /// Returns nil for historical reads, which any node can serve at any time.
         fileprivate init?(_ action: HistoryOperation.Action) {
             switch action {
             case .get(_, .linearizable), .list(_, .linearizable): self = .reads
@@ -45,7 +45,7 @@ struct DrillReport: Sendable {
         }
     }
 
-    /// A line of the table: through which node, and the gaps of each kind.
+    /// A table row: a node and its gap for each type of operation.
     struct Row {
         var name: String
         var gaps: [DrillGap]
@@ -56,11 +56,11 @@ struct DrillReport: Sendable {
     var events: [DrillLog.Event]
     var begun: Int64
     private(set) var rows: [Row] = []
-    /// The longest gap of any kind through any node before anything happened, in milliseconds.
+    /// The longest gap of any type through any node before the fault, in milliseconds.
     private(set) var usual: Int64 = 0
     var check: CheckReport
 
-    /// Measures what the clients of these nodes saw. The nodes stand under these names in the history.
+    /// Measures the gaps in the history. `known` is each node's name in the history.
     init(
         drill: String, span: Instant.Span, log: DrillLog.Contents, nodes: [(name: String, known: String)],
         end: Int64, check: CheckReport
@@ -90,15 +90,15 @@ struct DrillReport: Sendable {
         usual = (usual + 500_000) / 1_000_000
     }
 
-    /// Whether every node answers again.
+    /// Whether every node has recovered.
     var isOver: Bool { rows.allSatisfy { $0.gaps.allSatisfy(\.isOver) } }
 
-    /// The table and the verdict, with the evidence if there is any against the cluster.
+    /// The table, the verdict, and any counterexample.
     var text: String {
         let head = ["LONGEST TIME WITHOUT"] + Kind.allCases.map { $0.rawValue.uppercased() }
         let lines = rows.map { row in
             ["through \(row.name)"]
-                + row.gaps.map { "\($0.milliseconds) ms" + ($0.isOver ? "" : ", and not back") }
+                + row.gaps.map { "\($0.milliseconds) ms" + ($0.isOver ? "" : ", not recovered") }
         }
         var text = "\n" + Terminal.table([head] + lines)
         text += "Before the drill it was \(usual) ms at most.\n"
@@ -109,7 +109,7 @@ struct DrillReport: Sendable {
         return text
     }
 
-    /// One JSON object in one line.
+    /// The report as a single-line JSON object.
     var json: [UInt8] {
         var json = JSONWriter()
         json.beginObject()

@@ -2,7 +2,7 @@ import Commands
 import Simulator
 
 extension ExploreBounds {
-    /// The numbers: the option, what was given, and the bound that it replaces.
+    /// The numeric options: each one's name, its value if given, and the bound that it overrides.
     private var numbers: [(name: String, value: Int?, bound: WritableKeyPath<SmallScope.Bounds, Int>)] {
         [
             ("nodes", nodes, \.nodes), ("terms", terms, \.terms), ("entries", entries, \.entries),
@@ -17,10 +17,10 @@ extension ExploreBounds {
         ]
     }
 
-    /// Whether none was given.
+    /// Whether no bound was overridden.
     var isEmpty: Bool { arguments.isEmpty }
 
-    /// The arguments that mean these bounds.
+    /// The command-line arguments for these bounds.
     var arguments: [String] {
         var words: [String] = []
         for number in numbers { if let value = number.value { words += ["--\(number.name)", "\(value)"] } }

@@ -31,12 +31,12 @@ struct ExploreCommand: ParsableCommand {
         guard try run.run() else { throw ExitCode(ExitStatus.failure.rawValue) }
     }
 
-    /// The limits, as a worker is told them.
+    /// The limit arguments passed to each worker.
     private var arguments: [String] {
         ["--states", "\(search.states)", "--memory", "\(search.memory.bytes)"]
     }
 
-    /// What to search, with the bounds that were given.
+    /// Returns the scopes to search, with the overrides applied.
     func scopes() throws -> [SmallScope.Scope] {
         var names = search.scope
         if names.isEmpty && !changes.isEmpty { names = [SmallScope.scopes[0].name] }
@@ -44,7 +44,7 @@ struct ExploreCommand: ParsableCommand {
         for name in names {
             guard let scope = SmallScope.scopes.first(where: { $0.name == name }) else {
                 let known = SmallScope.scopes.map(\.name).joined(separator: ", ")
-                throw ValidationError("--scope: there is no \"\(name)\", only \(known)")
+                throw ValidationError("--scope: unknown scope \"\(name)\"; choose from \(known)")
             }
             scopes.append(scope)
         }

@@ -1,4 +1,4 @@
-// Some scopes, each searched by a process of its own.
+// Searches several scopes, each in its own process.
 
 import CLISupport
 import Glibc
@@ -19,7 +19,7 @@ struct ExploreRun: ~Copyable {
     private var failures = 0
     private var shownAt = Clock.now()
 
-    /// A process, and what it has said of its scope.
+    /// A worker process and its results so far.
     private struct Worker {
         let scope: Int
         let process: ChildProcess
@@ -44,7 +44,7 @@ struct ExploreRun: ~Copyable {
         workers = [Worker?](repeating: nil, count: min(jobs, scopes.count))
     }
 
-    /// Searches all. False if a promise is broken.
+    /// Searches all scopes. Returns false if an invariant is violated.
     mutating func run() throws(CommandFailure) -> Bool {
         var ready: [Poller.Ready] = []
         while true {
@@ -74,7 +74,7 @@ struct ExploreRun: ~Copyable {
         next += 1
     }
 
-    /// Reads what a process has written, and settles its scope if that was all.
+    /// Reads a worker's output, and reports its result once the output ends.
     private mutating func read(_ place: Int) {
         guard var worker = workers[place] else { return }
         var chunk = [UInt8](repeating: 0, count: 65_536)
@@ -106,7 +106,7 @@ struct ExploreRun: ~Copyable {
         }
     }
 
-    // MARK: - Telling
+    // MARK: - Reporting
 
     private mutating func settle(_ worker: Worker) {
         let scope = scopes[worker.scope]
@@ -120,7 +120,7 @@ struct ExploreRun: ~Copyable {
             tell(scope, "\(violation.invariant): \(violation.text)", worker.trace)
         } else if ending == nil {
             failures += 1
-            let words = worker.lastWords.first ?? worker.process.reap()?.description ?? "no last words"
+            let words = worker.lastWords.first ?? worker.process.reap()?.description ?? "no output"
             var trace: [String] = []
             if let core = worker.core {
                 trace = SmallScope.trace(scope.bounds, to: core.state, step: core.step)
@@ -144,9 +144,9 @@ struct ExploreRun: ~Copyable {
         let words =
             switch ending {
             case .complete: "complete"
-            case .violation: "a promise is broken"
-            case .states: "as many states as asked for"
-            case .memory: "no more memory"
+            case .violation: "invariant violated"
+            case .states: "state limit reached"
+            case .memory: "memory limit reached"
             case .interrupted: "out of time"
             case nil: "the process stopped"
             }
@@ -179,8 +179,8 @@ struct ExploreRun: ~Copyable {
         let seconds = (Clock.now() - started).milliseconds / 1000
         let left = scopes.count - body.count
         var text = "\(states) states in \(seconds) s, "
-        text += failures == 0 ? "no promise broken" : "\(failures) scopes with a broken promise"
-        if left > 0 { text += "; \(left) scopes were not begun" }
+        text += failures == 0 ? "no violations" : "\(failures) scopes with a violation"
+        if left > 0 { text += "; \(left) scopes were not started" }
         Terminal.line(text)
     }
 }

@@ -1,5 +1,5 @@
-// A process that searches one scope for another one. It says where the core is about to run before it does,
-// so that its death tells which step stopped it.
+// A worker process that searches one scope. It reports each step before running the core, so that the parent
+// can identify the step that caused a crash.
 
 import CLISupport
 import Glibc
@@ -8,7 +8,7 @@ import Primitives
 import Simulator
 
 struct ExploreWorker {
-    /// What a worker says, one line each.
+    /// One line of the worker's output.
     enum Line: Equatable {
         case core(state: Int, step: UInt32)
         case progress(SmallScope.Progress)
@@ -33,7 +33,7 @@ struct ExploreWorker {
             }
         }
 
-        /// Reads a line; nil if it is something else.
+        /// Parses a line. Returns nil if it is not part of the protocol.
         init?(_ text: String) {
             guard text.first == "@", let space = text.firstIndex(of: " ") else { return nil }
             let rest = text[text.index(after: space)...]
@@ -85,7 +85,7 @@ struct ExploreWorker {
         say(.end(result.ending))
     }
 
-    /// Writes a line, all of it: the pipe may be full, and does not wait by itself.
+    /// Writes a whole line, waiting if the non-blocking pipe is full.
     private func say(_ line: Line) {
         let bytes = Array((line.text + "\n").utf8)
         bytes.withUnsafeBytes { buffer in

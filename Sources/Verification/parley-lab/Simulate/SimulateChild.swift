@@ -3,7 +3,7 @@ import Glibc
 import Platform
 import Primitives
 
-/// Another process of this program, and the lines that it writes.
+/// A child process of this program, and its output lines.
 final class SimulateChild {
     let process: ChildProcess
     private var splitter = LineSplitter()
@@ -13,7 +13,7 @@ final class SimulateChild {
         process = try ChildProcess(arguments: ["simulate"] + arguments)
     }
 
-    /// What it has written since the last time.
+    /// Returns the lines written since the last call.
     func readLines() -> [String] {
         guard !hasEnded else { return [] }
         var chunk = [UInt8](repeating: 0, count: 65_536)
@@ -33,7 +33,7 @@ final class SimulateChild {
         return lines.map { String(decoding: $0, as: UTF8.self) }
     }
 
-    /// Waits until it has ended; hands each line to `body`.
+    /// Waits for the process to exit, passing each line to `body`.
     func finish(_ body: (String) -> Void) -> Ending {
         while !hasEnded {
             var wish = pollfd(fd: process.output.number, events: Int16(POLLIN), revents: 0)
@@ -43,7 +43,7 @@ final class SimulateChild {
         return waitForEnd()
     }
 
-    /// Its output has ended: the process ends too, at once.
+    /// Waits for the process to exit, which follows immediately after its output ends.
     func waitForEnd() -> Ending {
         while true {
             if let ending = process.reap() { return ending }

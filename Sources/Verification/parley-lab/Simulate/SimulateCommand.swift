@@ -46,7 +46,7 @@ struct SimulateCommand: ParsableCommand {
 
     private func reduction() throws(CommandFailure) -> Reduction {
         guard let text = clusters.reduce else { return Reduction() }
-        guard let reduction = Reduction(text) else { throw .usage("--reduce: \(text) is not understood") }
+        guard let reduction = Reduction(text) else { throw .usage("--reduce: cannot parse \(text)") }
         return reduction
     }
 
@@ -58,13 +58,13 @@ struct SimulateCommand: ParsableCommand {
             }
             PlantedBug.planted = bug
         #else
-            throw .usage("--plant: this build has no planted bugs, so not \(name)")
+            throw .usage("--plant: this build has no planted bugs, so it cannot plant \(name)")
         #endif
     }
 }
 
 extension Profile {
-    /// Nil for `lifecycle`, which has an engine of its own.
+    /// Returns nil for `lifecycle`, which has its own engine.
     init?(_ name: ProfileName) {
         switch name {
         case .lite: self = .lite
@@ -78,21 +78,21 @@ extension Profile {
     }
 }
 
-/// What is run for each seed.
+/// The settings used for every seed.
 struct SimulateTrial {
     var name: ProfileName
     var nodes: Int?
     var reduction: Reduction
     var plant: String?
 
-    /// Nil for the lifecycle profile, as is its plan.
+    /// Nil for the lifecycle profile, which also has no plan.
     var profile: Profile? { Profile(name) }
 
     func plan(_ seed: UInt64) -> Plan? {
         profile.map { Plan(seed: seed, profile: $0, nodes: nodes, reduction: reduction) }
     }
 
-    /// The arguments that mean this trial.
+    /// The command-line arguments for this trial.
     var arguments: [String] {
         var words = ["--profile", name.rawValue]
         if let nodes { words += ["--nodes", "\(nodes)"] }
@@ -101,7 +101,7 @@ struct SimulateTrial {
         return words
     }
 
-    /// The command that runs a seed again.
+    /// Returns the command that reproduces a seed.
     func command(_ seed: UInt64) -> String {
         let words = arguments.map { $0.contains(";") || $0.contains("=") ? "'\($0)'" : $0 }
         return "parley simulate --seed \(hex(seed)) " + words.joined(separator: " ")

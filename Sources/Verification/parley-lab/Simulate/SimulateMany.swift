@@ -1,4 +1,5 @@
-// Many seeds, shared among processes: the parent hands out batches, counts, and tells of failures.
+// Runs many seeds across worker processes. The parent assigns batches, collects statistics and reports
+// failures.
 
 import CLISupport
 import Commands
@@ -7,9 +8,9 @@ import Primitives
 import Simulator
 
 struct SimulateMany: ~Copyable {
-    /// Seeds that one process runs before it gives way to a new one.
+    /// The number of seeds that one process runs before it is replaced.
     private static let batch = 64
-    /// Failures that are told in full; others are only named.
+    /// The number of failures reported in detail. The rest are only listed.
     private static let told = 3
 
     private let trial: SimulateTrial
@@ -28,7 +29,7 @@ struct SimulateMany: ~Copyable {
     private var total = Statistics()
     private var failures: [Failure] = []
     private var marks = MarkCounts()
-    /// The hash of each run by its number, mixed so that the order in which they end means nothing.
+    /// A combination of all run hashes that does not depend on completion order.
     private var hashes: UInt64 = 0
     private var toRepeat: [(seed: UInt64, hash: TraceHash)] = []
     private var isStopping = false
@@ -43,7 +44,7 @@ struct SimulateMany: ~Copyable {
 
     struct Worker {
         var child: SimulateChild
-        /// The number of the first seed that it has not begun, and the end of its share.
+        /// The indices of the seeds that the worker has not started yet.
         var numbers: Range<Int>
         var current: UInt64?
         var lastWords = ""
@@ -66,7 +67,7 @@ struct SimulateMany: ~Copyable {
         workers = [Worker?](repeating: nil, count: jobs)
     }
 
-    /// Runs all. False if any fails.
+    /// Runs all seeds. Returns false if any fails.
     mutating func run() throws(CommandFailure) -> Bool {
         let many = count == .max ? "seeds" : "\(count) seeds"
         Terminal.line(
@@ -122,12 +123,12 @@ struct SimulateMany: ~Copyable {
         workers[place] = nil
         guard !isStopping || worker.current == nil else { return }
         if let seed = worker.current {
-            // It died in the middle of a run.
+            // The worker died during a run.
             let words = worker.lastWords.isEmpty ? ending.description : worker.lastWords
             fail(Failure(seed: seed, invariant: "trap", details: words, at: nil))
         }
         guard !isStopping, !worker.numbers.isEmpty else { return }
-        // The rest of its share.
+        // Start a new worker for the rest of the batch.
         workers[place] = try? self.worker(worker.numbers, place)
     }
 
@@ -168,7 +169,7 @@ struct SimulateMany: ~Copyable {
         for worker in workers { worker?.child.process.signal(15) }
     }
 
-    // MARK: - Telling
+    // MARK: - Reporting
 
     private mutating func showProgress() {
         let now = Clock.now()
@@ -179,14 +180,13 @@ struct SimulateMany: ~Copyable {
         Terminal.write(isInteractive ? "\r\u{1b}[K" + line : line + "\n", to: 1)
     }
 
-    /// Seeds a minute.
+    /// Seeds per minute.
     private var rate: Int {
         let span = max(1, (Clock.now() - started).milliseconds)
         return total.runs * 60_000 / Int(span)
     }
 
-    /// Runs some seeds once more, each in a process of its own: the hash of a run must not depend on the
-    /// process.
+    /// Reruns some seeds in fresh processes to check that a run's hash does not depend on the process.
     private mutating func compare() throws(CommandFailure) {
         for (seed, hash) in toRepeat {
             var found: TraceHash?
@@ -228,7 +228,7 @@ struct SimulateMany: ~Copyable {
         for line in marks.report(for: profile) { Terminal.line(line) }
     }
 
-    /// Whether each rare state was seen, if they were counted over runs enough.
+    /// Returns whether all coverage targets were reached, if enough runs were counted.
     private func hasSeenEnough() -> Bool {
         guard let profile = trial.profile else {
             let missing = LifecycleSituation.missing(in: total)

@@ -3,13 +3,13 @@ import Platform
 import Primitives
 import Simulator
 
-/// One seed in this process, and what is to be told of a failure.
+/// Runs one seed in this process and reports any failure.
 struct SimulateOne {
     var trial: SimulateTrial
     var seed: UInt64
     var tries: Int
 
-    /// Runs it. False if it fails.
+    /// Runs the seed. Returns false if it fails.
     func run(trace: Bool) throws(CommandFailure) -> Bool {
         guard let plan = trial.plan(seed) else { return runLifecycle(trace: trace) }
         for line in plan.description { Terminal.line(line) }
@@ -54,16 +54,16 @@ struct SimulateOne {
     }
 }
 
-/// As in `12.345`.
+/// Formats an instant as seconds, such as `12.345`.
 func secondsText(_ instant: Instant) -> String {
     let milliseconds = instant.nanoseconds / 1_000_000
     return "\(milliseconds / 1000).\(String(1000 + milliseconds % 1000).dropFirst())"
 }
 
-/// Tells all about a seed that fails: its last steps, and a smaller run that fails in the same way. The runs
-/// are other processes, because a run may stop the process it is in.
+/// Reports a failing seed: its last steps, and a smaller run that fails in the same way. The runs use child
+/// processes because they may crash.
 struct SimulateReport {
-    /// How many of the last steps are told.
+    /// The number of final trace lines to print.
     private static let lines = 60
 
     var trial: SimulateTrial
@@ -91,7 +91,7 @@ struct SimulateReport {
         for line in Self.lastLines(smaller, seed) { Terminal.line("  " + line) }
     }
 
-    /// Runs a seed in another process; what was violated and when, or nil.
+    /// Runs a seed in a child process. Returns the violated invariant and the time, or nil if it passes.
     static func attempt(_ trial: SimulateTrial, _ seed: UInt64) -> (invariant: String, at: Instant)? {
         let arguments = ["--worker", "--from", hex(seed), "--seeds", "1"] + trial.arguments
         guard let child = try? SimulateChild(arguments) else { return nil }

@@ -1,5 +1,5 @@
-// A process that runs seeds for another one. It says which seed it begins before it begins, so that its death
-// tells which seed killed it.
+// A worker process that runs seeds. It reports each seed before starting it, so that the parent can identify
+// the seed that caused a crash.
 
 import CLISupport
 import Glibc
@@ -10,7 +10,7 @@ struct SimulateWorker {
     var trial: SimulateTrial
     var countsMarks: Bool
 
-    /// What a worker says, one line each.
+    /// One line of the worker's output.
     enum Line {
         case begins(seed: UInt64)
         case passed(seed: UInt64, TraceHash, Statistics)
@@ -29,7 +29,7 @@ struct SimulateWorker {
             }
         }
 
-        /// Reads a line; nil if it is something else.
+        /// Parses a line. Returns nil if it is not part of the protocol.
         init?(_ text: String) {
             guard text.hasPrefix("@") else { return nil }
             let tabs = text.split(separator: "\t", maxSplits: 2, omittingEmptySubsequences: false)
@@ -94,7 +94,7 @@ struct SimulateWorker {
                 details: violation.details))
     }
 
-    /// Writes a line, all of it: the pipe may be full, and does not wait by itself.
+    /// Writes a whole line, waiting if the non-blocking pipe is full.
     private func say(_ line: Line) {
         let bytes = Array((line.text + "\n").utf8)
         bytes.withUnsafeBytes { buffer in
@@ -115,7 +115,7 @@ struct SimulateWorker {
 }
 
 extension BidirectionalCollection {
-    /// Without the elements at the end for which this holds.
+    /// Drops the trailing elements that satisfy the predicate.
     fileprivate func dropLast(while isDropped: (Element) -> Bool) -> SubSequence {
         var end = endIndex
         while end > startIndex, isDropped(self[index(before: end)]) { end = index(before: end) }

@@ -4,12 +4,12 @@ import Primitives
 import Replication
 import Store
 
-/// An answer to a write says what the committed entry did, and is given after the node has applied it. Bugs
-/// D1, C5, S9, and "reply before commit".
+/// The response to a write matches the outcome of its committed entry, and is sent only after the node has
+/// applied that entry.
 final class TrueAnswers: Invariant {
     static let name = "answers"
     static let promise =
-        "A write that was answered is committed, and the answer says what the committed entry does."
+        "An acknowledged write is committed, and the response matches the outcome of its entry."
     let facts: FactKinds = [.client, .returned]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -18,19 +18,19 @@ final class TrueAnswers: Invariant {
             let node = chronicle.nodes[place]
             guard let index = chronicle.requests[request], index <= node.now.applied else {
                 throw violation(
-                    "\(node.name) answers request \(request), which "
+                    "\(node.name) responded to request \(request), which "
                         + (chronicle.requests[request].map { "is committed at \($0) but not applied there" }
                             ?? "is not committed"))
             }
-            try check(outcome, at: index, "\(node.name) answers request \(request)", chronicle)
+            try check(outcome, at: index, "\(node.name) responded to request \(request)", chronicle)
         case .returned(let operation):
             guard case .written(let outcome)? = operation.outcome, operation.requestID != .none else {
                 return
             }
             guard let index = chronicle.requests[operation.requestID] else {
-                throw violation("operation \(operation.number) was answered but is not committed")
+                throw violation("operation \(operation.number) was acknowledged but is not committed")
             }
-            let what = "operation \(operation.number) was answered"
+            let what = "operation \(operation.number) completed"
             if case .coordinated(let told) = outcome,
                 case .coordinated(let first)? = chronicle.store.applied(at: index)?.outcome, first.isWaiting
             {
@@ -47,12 +47,15 @@ final class TrueAnswers: Invariant {
             let node = chronicle.nodes[place]
             guard let end = chronicle.store.settled[request], end.index <= node.now.applied,
                 end.outcome == told
-            else { throw violation("\(node.name) tells that request \(request) came to \(told)") }
+            else {
+                throw violation("\(node.name) wrongly reported the outcome of request \(request) as \(told)")
+            }
         default: break
         }
     }
 
-    /// What became of a request that had to wait. A hold may have been prolonged before it was told.
+    /// Checks the final outcome of a request that had to wait. A lock may have been renewed before the grant
+    /// was reported.
     private func check(
         _ told: CoordinationOutcome, settling request: RequestID, _ what: String, _ chronicle: Chronicle
     ) throws(Violation) {
@@ -64,7 +67,7 @@ final class TrueAnswers: Invariant {
         }
         try demand(
             told == end,
-            "\(what) with \(told); what it waited for came to \(end.map { "\($0)" } ?? "nothing")")
+            "\(what) with \(told), but its wait ended with \(end.map { "\($0)" } ?? "nothing")")
     }
 
     private func check(
@@ -73,14 +76,18 @@ final class TrueAnswers: Invariant {
         let expected = chronicle.store.applied(at: index)?.outcome
         try demand(
             outcome == expected,
-            "\(what) with \(outcome); the entry at \(index) did \(expected.map { "\($0)" } ?? "nothing")")
+            """
+            \(what) with \(outcome), but the entry at \(index) produced \
+            \(expected.map { "\($0)" } ?? "nothing")
+            """
+        )
     }
 }
 
-/// Clients may rely on `"applied": "no"`. Bugs C1, C7, E14.
+/// Clients can rely on `"applied": "no"`.
 final class TrueRefusals: Invariant {
     static let name = "refusals"
-    static let promise = "A write that was refused for certain is never committed."
+    static let promise = "A write that was definitively rejected is never committed."
     let facts: FactKinds = [.client, .returned, .grown]
     private var refused: [RequestID: String] = [:]
 
@@ -88,13 +95,13 @@ final class TrueRefusals: Invariant {
         switch fact {
         case .client(let place, .refused(_, let request, let reason)):
             guard reason.isDefinite else { return }
-            try note(request, "\(chronicle.nodes[place].name) has refused it as \(reason)", chronicle)
+            try note(request, "\(chronicle.nodes[place].name) rejected it with \(reason)", chronicle)
         case .returned(let operation):
             guard case .refused(let reason)? = operation.outcome, operation.action.isWrite,
                 operation.requestID != .none
             else { return }
             try note(
-                operation.requestID, "operation \(operation.number) was refused as \(reason)", chronicle)
+                operation.requestID, "operation \(operation.number) was rejected with \(reason)", chronicle)
         case .grown(_, let from, let upTo):
             guard !refused.isEmpty else { return }
             var index = from
@@ -117,7 +124,7 @@ final class TrueRefusals: Invariant {
 }
 
 extension ClientAction {
-    /// Whether it may show an old state.
+    /// Whether the action may return stale data.
     var isStale: Bool {
         switch self {
         case .write, .evaluate: false
@@ -127,7 +134,7 @@ extension ClientAction {
 }
 
 extension Outcome {
-    /// The revision that the client is told; nil if it is told none.
+    /// The revision reported to the client, if any.
     var revision: Revision? {
         switch self {
         case .put(let put): put.revision

@@ -5,31 +5,30 @@ import Store
 import WatchProtocol
 import Watches
 
-/// Each simulated node serves watches, and a few consumers go from node to node with nothing but the last
-/// revision that they know: what they are told is what the committed entries changed, all of it, once, in
-/// order, revision by revision, nothing from before they began; or they are told that it was compacted. Bugs
-/// W1 to W7.
+/// Every simulated node serves watches, and a few consumers move between nodes, resuming from their last
+/// known revision. Each must receive every committed change since it started, exactly once, in order and
+/// grouped by revision, or else a compaction notice.
 ///
-/// Consumers are no part of the simulation: a run is the same with them and without. They sit beside the
-/// nodes, read now much, now nothing, and lose what they have not read when their node dies.
+/// Consumers are outside the simulation and do not affect the run. They read at varying speeds and lose
+/// unread data when their node dies.
 final class WatchesTellAll: Invariant {
     static let name = "G1"
-    static let promise = "A watch tells every change once and in order, taken up again on any node."
+    static let promise =
+        "A watch delivers every change exactly once and in order, even when resumed on another node."
     let facts: FactKinds = [.applied, .started, .died, .ended]
 
     private struct Consumer {
         let request: WatchRequest
-        /// Where it is served; nil while nobody does.
+        /// The node that serves the consumer, or nil if it is disconnected.
         var node: Int?
         var token: UInt64 = 0
-        /// Everything up to here was told, or was before the start.
+        /// All revisions up to this one were delivered or precede the watch.
         var told = Revision.zero
-        /// What it has not read.
         var unread: [[UInt8]] = []
         var unreadBytes = 0
-        /// The watches must be told when all of it is read.
+        /// Whether to notify the watch table once the consumer has read everything.
         var reportsDrain = false
-        /// How many changes of the revision after `told` came so far.
+        /// The number of changes received so far of the revision after `delivered`.
         var inside = 0
     }
 
@@ -93,9 +92,9 @@ final class WatchesTellAll: Invariant {
         }
     }
 
-    // MARK: Consumers come and go
+    // MARK: Connecting and disconnecting
 
-    /// One consumer goes to another node of its own accord.
+    /// Moves a random consumer to a random node.
     private func move(_ chronicle: Chronicle) {
         let place = Int(random.next(below: UInt64(consumers.count)))
         let node = Int(random.next(below: UInt64(chronicle.nodes.count)))
@@ -105,7 +104,7 @@ final class WatchesTellAll: Invariant {
         attach(place, to: node, chronicle)
     }
 
-    /// What was not read is lost; a revision that was not complete counts for nothing.
+    /// Disconnects a consumer, discarding unread data and any incomplete revision.
     private func leave(_ place: Int) {
         consumers[place].node = nil
         consumers[place].unread = []
@@ -131,7 +130,7 @@ final class WatchesTellAll: Invariant {
 
     private static let wall = WallTime(milliseconds: 0)
 
-    // MARK: A node serves, consumers read
+    // MARK: Serving and reading
 
     private func serve(_ node: Int, _ chronicle: Chronicle, toTheEnd: Bool = false) throws(Violation) {
         guard let keyspace = chronicle.source?.keyspace(of: node) else { return }
@@ -144,12 +143,14 @@ final class WatchesTellAll: Invariant {
                 guard let place = consumers.firstIndex(where: { $0.token == token }) else { continue }
                 consumers[place].unread.append(piece)
                 consumers[place].unreadBytes += piece.count
-            case .end(let token): throw violation("stream \(token) ended without a cause")
+            case .end(let token): throw violation("stream \(token) ended unexpectedly")
             case .compacted(let token, _, let compact, _):
                 guard let place = consumers.firstIndex(where: { $0.token == token }) else { continue }
                 try read(place, chronicle)
                 let told = consumers[place].told
-                try demand(told < compact, "told up to \(told), and that \(compact) is compacted")
+                try demand(
+                    told < compact,
+                    "compaction at \(compact) was reported to a consumer that had reached \(told)")
                 leave(place)
                 attach(place, to: node, chronicle)
             }
@@ -191,48 +192,51 @@ final class WatchesTellAll: Invariant {
         for piece in pieces { try judge(piece, place, chronicle) }
     }
 
-    // MARK: Judging
+    // MARK: Checks
 
-    /// One piece: a line, and only its revision and the number of its changes are looked at. That lines say
-    /// what they should is tried elsewhere.
+    /// Checks the revision and the number of changes in one line. Other tests cover the line's contents.
     private func judge(_ piece: [UInt8], _ place: Int, _ chronicle: Chronicle) throws(Violation) {
         let told = consumers[place].told
         if let bookmark = Self.number(after: "{\"bookmark\":", in: piece) {
-            try demand(bookmark >= told, "the bookmark \(bookmark) after \(told)")
-            try demand(consumers[place].inside == 0, "the bookmark \(bookmark) within a revision")
+            try demand(bookmark >= told, "bookmark \(bookmark) arrived after revision \(told)")
+            try demand(
+                consumers[place].inside == 0, "bookmark \(bookmark) arrived in the middle of a revision")
             try passOver(place, upTo: bookmark, chronicle)
             return
         }
         guard let revision = Self.number(after: "{\"revision\":", in: piece) else { return }
         let name = "consumer \(place) on node \(consumers[place].node.map { "\($0 + 1)" } ?? "none")"
-        try demand(revision > told, "\(name) was told \(revision) after \(told)")
+        try demand(revision > told, "\(name) received revision \(revision) after \(told)")
         let newest = chronicle.store.keyspace.revision
-        try demand(revision <= newest, "\(name) was told \(revision), and \(newest) is committed")
+        try demand(
+            revision <= newest, "\(name) received revision \(revision), but only \(newest) is committed")
         try passOver(place, upTo: revision.previous, chronicle)
         consumers[place].inside += Self.count("{\"type\":", in: piece)
         if Self.ends(piece, with: "\"more\":true}\n") { return }
         if let wanted = changes(of: revision, for: place, chronicle) {
             let got = consumers[place].inside
-            try demand(got == wanted, "\(name) was told \(got) of \(wanted) changes of \(revision)")
+            try demand(got == wanted, "\(name) received \(got) of \(wanted) changes of revision \(revision)")
         }
         consumers[place].inside = 0
         consumers[place].told = revision
     }
 
-    /// Nothing up to a revision may have been of interest.
+    /// Advances a consumer to `revision`, checking that no skipped revision matches its filter.
     private func passOver(
         _ place: Int, upTo revision: Revision, _ chronicle: Chronicle
     ) throws(Violation) {
         while consumers[place].told < revision {
             let next = consumers[place].told.next
             let missing = changes(of: next, for: place, chronicle) ?? 0
-            try demand(missing == 0, "consumer \(place) was not told of revision \(next)")
-            try demand(consumers[place].inside == 0, "consumer \(place) got a part of revision \(next)")
+            try demand(missing == 0, "consumer \(place) missed revision \(next)")
+            try demand(
+                consumers[place].inside == 0, "consumer \(place) received only part of revision \(next)")
             consumers[place].told = next
         }
     }
 
-    /// How many changes of a revision concern a consumer; nil if that is not known any more.
+    /// Returns the number of a revision's changes that match a consumer's filter, or nil if the revision was
+    /// compacted.
     private func changes(of revision: Revision, for place: Int, _ chronicle: Chronicle) -> Int? {
         let store = chronicle.store.keyspace
         guard case .success(let places) = store.changePlaces(from: revision) else { return nil }

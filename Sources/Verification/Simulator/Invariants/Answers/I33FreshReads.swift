@@ -5,17 +5,16 @@ import Replication
 import Store
 
 /// Thesis 6.4: a linearizable read returns "the results of all operations that were acknowledged before it
-/// began". Checked twice: inside, a read that reaches a node is answered from a state with all that anybody
-/// knew to be committed then; outside, a client is answered at a revision no less than any client was told
-/// before it asked. Bugs R1 to R8, R10.
+/// began". This is checked twice. A node must serve a read from a state that includes every entry committed
+/// when the read arrived, and a client must see a revision at least as high as any reported before its
+/// request.
 final class FreshReads: Invariant {
     static let name = "I33"
     static let promise =
-        "A linearizable read shows everything that was committed when it began, and all that was answered "
-        + "before it was asked."
+        "A linearizable read reflects every write that was committed or acknowledged before it began."
     let facts: FactKinds = [.event, .client, .died, .invoked, .returned]
     private var begun: [Int: [UInt64: LogIndex]] = [:]
-    /// The greatest revision that any client was told of.
+    /// The highest revision reported to any client.
     private var told = Revision(1)
     private var toldBefore: [Int: Revision] = [:]
 
@@ -28,12 +27,12 @@ final class FreshReads: Invariant {
         case .client(let place, .readable(let token)):
             let node = chronicle.nodes[place]
             guard let known = begun[place]?.removeValue(forKey: token) else {
-                throw violation("\(node.name) answers read \(token), which is not open")
+                throw violation("\(node.name) served read \(token), which is not pending")
             }
             try demand(
                 node.now.applied >= known,
-                "\(node.name) answers a read from the state at \(node.now.applied); \(known) entries were "
-                    + "committed when it began")
+                "\(node.name) served a read at applied index \(node.now.applied), but \(known) entries "
+                    + "were committed when it began")
         case .died(let place, _): begun[place] = nil
         case .invoked(let operation): toldBefore[operation.number] = told
         case .returned(let operation): try finish(operation)
@@ -52,8 +51,8 @@ final class FreshReads: Invariant {
             guard !operation.action.isStale else { return }
             try demand(
                 revision >= before,
-                "operation \(operation.number) read at revision \(revision) of n\(operation.node + 1), but "
-                    + "\(before) was known before it was asked")
+                "operation \(operation.number) read at revision \(revision) of n\(operation.node + 1), "
+                    + "but \(before) was reported before it began")
         case .refused, .unknown: break
         }
     }

@@ -2,12 +2,11 @@ import Consensus
 import Primitives
 
 /// Thesis 6.4: "If the leader has not yet marked an entry from its current term committed, it waits until it
-/// has done so" before it answers how far the log has got. Then the index it names has an entry of its term.
-/// Bugs R2, R4, R5.
+/// has done so" before it returns a read index. So the entry at the read index is from the leader's term.
 final class ReadyLeadersAnswer: Invariant {
     static let name = "I34"
     static let promise =
-        "A leader tells followers how far to read only after it has committed an entry of its own term."
+        "A leader returns a read index only after it has committed an entry of its own term."
     let facts: FactKinds = [.sentRead]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -17,7 +16,7 @@ final class ReadyLeadersAnswer: Invariant {
         let term = chronicle.ledger.term(at: index)
         try demand(
             term == message.term,
-            "\(chronicle.nodes[place].name) names \(index) to \(message.to) in term \(message.term); "
-                + "committed there is an entry of term \(term?.description ?? "none")")
+            "\(chronicle.nodes[place].name) sent read index \(index) to \(message.to) in term "
+                + "\(message.term), but the committed entry there has term \(term?.description ?? "none")")
     }
 }

@@ -1,17 +1,17 @@
 import Consensus
 import Primitives
 
-/// Nothing in a node grows without bound, however long its peers, its disk or its clients make it wait.
-/// Looked at in every 64th step. Bugs L12, LK8, C5, S17.
+/// Nothing in a node grows without bound, however slow its peers, disk or clients are. Checked every 64
+/// steps.
 final class BoundedQueues: Invariant {
     static let name = "V5"
     static let promise = "Queues, open files and bytes on disk stay below fixed bounds."
     let facts: FactKinds = [.tick]
 
-    /// Messages that may wait for a peer.
+    /// The maximum number of messages queued for one peer.
     static let outbox = 8192
-    /// Files that may be open: segments, spares, checkpoints in the making and in reading, the lock. Some
-    /// nodes make few checkpoints while segments are as small as 4 KiB.
+    /// The maximum number of open files: segments, spares, checkpoints being written or read, and the lock.
+    /// It is high because some nodes rarely checkpoint and use segments as small as 4 KiB.
     static let openFiles = 4096
     private var place = 0
 
@@ -24,7 +24,7 @@ final class BoundedQueues: Invariant {
         let options = sizes.options
         try check(node, "messages for a peer", sizes.outbox, Self.outbox)
         try check(node, "open reads", sizes.openReads, options.maxOpenReads)
-        try check(node, "appends under way", sizes.appendsInFlight, options.maxAppendsInFlight)
+        try check(node, "appends in flight", sizes.appendsInFlight, options.maxAppendsInFlight)
         try check(node, "open files", sizes.openFiles, Self.openFiles)
     }
 

@@ -1,11 +1,10 @@
 import Consensus
 import Primitives
 
-/// Raft thesis, figure 3.2, "Election Safety": "at most one leader can be elected in a given term". Broken by
-/// bugs E1, E3, E6, D17 of the catalogue.
+/// Raft thesis, figure 3.2, "Election Safety": "at most one leader can be elected in a given term".
 final class ElectionSafety: Invariant {
     static let name = "I1"
-    static let promise = "At most one node ever leads in a term."
+    static let promise = "At most one leader is elected in a term."
     let facts: FactKinds = [.elected]
     private var leaders: [Term: Int] = [:]
 

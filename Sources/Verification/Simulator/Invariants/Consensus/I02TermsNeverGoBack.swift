@@ -2,13 +2,13 @@ import Consensus
 import Primitives
 
 /// Thesis, figure 3.1: "currentTerm: latest term server has seen (initialized to 0 on first boot, increases
-/// monotonically)"; "commitIndex […] increases monotonically"; "lastApplied […] increases monotonically".
-/// After a crash a node may only have forgotten what was not durable. Bugs E4, L8, A2, S1.
+/// monotonically)"; "commitIndex […] increases monotonically"; "lastApplied […] increases monotonically". A
+/// crash may lose only state that was not durable.
 final class TermsNeverGoBack: Invariant {
     static let name = "I2"
     static let promise =
-        "Terms, commit and applied indexes and revisions never go back on a node; a "
-        + "restart forgets nothing of them that was durable."
+        "A node's term, commit index, applied index and revision never decrease, and their durable "
+        + "values survive a restart."
     let facts: FactKinds = [.turned, .started]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -22,7 +22,7 @@ final class TermsNeverGoBack: Invariant {
                 && new.checkpoint >= old.checkpoint
                 && new.state.revision >= old.state.revision
                 && new.state.compactRevision >= old.state.compactRevision
-            if !grows { throw violation("\(node.name) goes back from \(old) to \(new)") }
+            if !grows { throw violation("\(node.name) regressed from \(old) to \(new)") }
         case .started(let place):
             let node = chronicle.nodes[place]
             guard !node.isInjured else { return }

@@ -2,13 +2,13 @@ import Consensus
 import Primitives
 
 /// Thesis 3.4: "each server will vote for at most one candidate in a given term"; figure 3.1: votedFor is
-/// "updated on stable storage before responding to RPCs". A candidate's request is its vote for itself. Bugs
-/// E1, E3, D17.
+/// "updated on stable storage before responding to RPCs". A candidate's request counts as its vote for
+/// itself.
 final class OneVotePerTerm: Invariant {
     static let name = "I3"
     static let promise =
-        "A node votes at most once in a term, restarts included, and the vote is durable before anybody "
-        + "hears of it."
+        "A node votes at most once per term, even across restarts, and the vote is durable before it "
+        + "is sent."
     let facts: FactKinds = [.sentVote, .turned]
     private var votes: [Int: [Term: NodeID]] = [:]
 
@@ -27,7 +27,7 @@ final class OneVotePerTerm: Invariant {
             guard let old = node.before.vote, node.before.term == node.now.term else { return }
             try demand(
                 node.now.vote == old,
-                "\(node.name) takes back its vote for \(old) in term \(node.now.term)")
+                "\(node.name) withdrew its vote for \(old) in term \(node.now.term)")
         default: break
         }
     }
@@ -36,7 +36,7 @@ final class OneVotePerTerm: Invariant {
         of node: NodeGhost, _ term: Term, for candidate: NodeID, _ chronicle: Chronicle
     ) throws(Violation) {
         var first = votes[node.index]?[term] ?? candidate
-        // Who has lost a disk may tell the leader of a term once more that it has its vote.
+        // A node that lost its disk may grant its vote again to the term's elected leader.
         if node.hasForgotten, chronicle.leaders[term] == Int(candidate.rawValue) - 1 { first = candidate }
         votes[node.index, default: [:]][term] = first
         try demand(
@@ -44,7 +44,7 @@ final class OneVotePerTerm: Invariant {
         let durable = node.disk.votes[term]
         try demand(
             durable == candidate,
-            "\(node.name) tells its vote for \(candidate) in term \(term), but durable is "
+            "\(node.name) sent a vote for \(candidate) in term \(term), but its durable vote is "
                 + "\(durable?.description ?? "none")")
     }
 }

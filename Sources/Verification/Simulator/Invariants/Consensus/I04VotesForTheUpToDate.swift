@@ -2,11 +2,11 @@ import Consensus
 import Primitives
 
 /// Thesis 3.6.1: "the voter denies its vote if its own log is more up-to-date than that of the candidate",
-/// compared by the last entries' terms first and their indexes second. A log never becomes less up to
-/// date, so what the voter had before the turn is the least that the candidate must have. Bug E5.
+/// comparing the last entries by term and then by index. A log never becomes less up to date, so the voter's
+/// log before the turn is a lower bound for the candidate's.
 final class VotesForTheUpToDate: Invariant {
     static let name = "I4"
-    static let promise = "Nobody votes for a candidate whose log is less up to date than its own."
+    static let promise = "No node votes for a candidate whose log is less up to date than its own."
     let facts: FactKinds = [.receivedVote, .turned]
     private var requests: [(node: Int, from: NodeID, term: Term, last: LogPosition)] = []
 
@@ -18,10 +18,10 @@ final class VotesForTheUpToDate: Invariant {
         case .turned(let place):
             let node = chronicle.nodes[place]
             let isNew = node.now.vote != node.before.vote || node.now.term != node.before.term
-            // Who abstains gives the leader that it follows a vote that counts for nothing.
+            // An abstaining node records a vote for its current leader, which has no effect.
             let isIdle = node.before.abstains && node.now.vote == node.now.leader
             if isNew, !isIdle, let vote = node.now.vote, vote != node.id { try check(node, vote) }
-            // Who has no vote yet keeps them for when it has one.
+            // An abstaining node holds vote requests until it may vote.
             if !requests.isEmpty, !node.now.abstains { requests.removeAll { $0.node == place } }
         default: break
         }
@@ -32,7 +32,7 @@ final class VotesForTheUpToDate: Invariant {
             $0.node == node.index && $0.from == vote && $0.term == node.now.term
         }
         guard let request else {
-            throw violation("\(node.name) votes for \(vote) in term \(node.now.term), which has not asked")
+            throw violation("\(node.name) voted for \(vote) in term \(node.now.term) without a vote request")
         }
         try demand(
             request.last.isAtLeastAsUpToDate(as: node.before.last),

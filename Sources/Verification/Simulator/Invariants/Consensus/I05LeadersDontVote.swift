@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-/// A leader has voted for itself, so it has no vote left in its term (thesis 3.4). Bug E2.
+/// A leader has voted for itself, so it cannot vote again in its term (thesis 3.4).
 final class LeadersDontVote: Invariant {
     static let name = "I5"
     static let promise = "A leader never votes for another node in a term that it leads or has led."

@@ -1,10 +1,10 @@
 import Consensus
 import Primitives
 
-/// Thesis 9.6: in the pre-vote phase a candidate only asks; it must not disturb anybody. Bugs E10, E16.
+/// Thesis 9.6: a pre-vote request must not disturb the node that receives it.
 final class PreVotesChangeNothing: Invariant {
     static let name = "I6"
-    static let promise = "To be asked for a pre-vote changes neither term, vote, leader nor log."
+    static let promise = "A pre-vote request does not change the receiver's term, vote, leader or log."
     let facts: FactKinds = [.received, .told, .event, .turned]
     private var isAsked = false
     private var isBusy = false
@@ -24,7 +24,7 @@ final class PreVotesChangeNothing: Invariant {
             try demand(
                 old.term == new.term && old.vote == new.vote && old.leader == new.leader
                     && old.last == new.last && (new.role == old.role || new.role == .follower),
-                "\(chronicle.nodes[place].name) was asked for a pre-vote and goes from \(old) to \(new)")
+                "a pre-vote request changed \(chronicle.nodes[place].name) from \(old) to \(new)")
         default: isBusy = true
         }
     }

@@ -2,12 +2,12 @@ import Consensus
 import Primitives
 
 /// Thesis 3.4: "A candidate wins an election if it receives votes from a majority of the servers in the full
-/// cluster for the same term", which figure 3.1 demands to be durable. Bugs E1, E6, E9, L4.
+/// cluster for the same term". Figure 3.1 requires those votes to be durable.
 final class ElectedByVoters: Invariant {
     static let name = "I7"
     static let promise =
-        "Only a voter is elected, or who was one until a change that is not committed, by the durable votes "
-        + "of a quorum of its own latest configuration; learners never stand for election."
+        "A leader is elected by the durable votes of a quorum of its latest configuration, and is a "
+        + "voter unless an uncommitted change removed it. Learners never campaign."
     let facts: FactKinds = [.elected, .turned]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -16,7 +16,8 @@ final class ElectedByVoters: Invariant {
             let node = chronicle.nodes[place]
             guard let members = chronicle.source?.configuration(of: place) else { return }
             try demand(
-                isVoter(node, members, chronicle), "\(node.name) is elected but is no voter of \(members)")
+                isVoter(node, members, chronicle), "\(node.name) was elected but is not a voter in \(members)"
+            )
             let isReached = members.quorum.isReached { voter in
                 chronicle.node(voter)?.disk.votes[node.now.term] == node.id
             }
@@ -30,7 +31,7 @@ final class ElectedByVoters: Invariant {
             else { return }
             try demand(
                 isVoter(node, members, chronicle),
-                "\(node.name) stands for election but is no voter of \(members)")
+                "\(node.name) campaigned but is not a voter in \(members)")
         default: break
         }
     }

@@ -1,10 +1,10 @@
 import Primitives
 
-/// A node that has found its disk damaged, or that has no process, takes no part: it neither votes nor
-/// answers until it was repaired and started again. Bugs D3, D18.
+/// A node that is down or has detected disk damage does not vote or respond until it is repaired and
+/// restarted.
 final class TheDeadAreSilent: Invariant {
     static let name = "I8"
-    static let promise = "A node whose disk is known to be damaged says nothing until it has started anew."
+    static let promise = "A node whose disk is known to be damaged sends nothing until it restarts."
     let facts: FactKinds = [.turned, .sentVote, .sentLog, .sentRead]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -13,7 +13,7 @@ final class TheDeadAreSilent: Invariant {
             let node = chronicle.nodes[place]
             try demand(
                 node.isAlive && !node.isPaused,
-                "\(node.name) acts although it \(node.isPaused ? "stands still" : "is down")")
+                "\(node.name) acted although it \(node.isPaused ? "is paused" : "is down")")
         default: break
         }
     }

@@ -2,14 +2,13 @@ import Consensus
 import Primitives
 
 /// Thesis, figure 3.2, "Log Matching": "if two logs contain an entry with the same index and term, then the
-/// logs are identical in all entries up through the given index". By induction: every entry that is put into
-/// any log has the content and the predecessor that this position has everywhere. Bugs L1, L3, L13, L14, L18,
-/// L19, A10.
+/// logs are identical in all entries up through the given index". Checked by induction: an entry appended to
+/// any log must have the same content and predecessor as every other entry at that position.
 final class LogMatching: Invariant {
     static let name = "I9"
     static let promise =
-        "Two logs that hold an entry of the same index and term are identical up to it, and hold only what "
-        + "some leader has made."
+        "Two logs that hold an entry of the same index and term are identical up to it, and hold only "
+        + "entries that a leader created."
     let facts: FactKinds = [.logged, .started]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -21,7 +20,7 @@ final class LogMatching: Invariant {
             let node = chronicle.nodes[place]
             try demand(
                 !node.isForeign,
-                "\(node.name) finds entries in its log that were never put there, up to \(node.now.last)")
+                "\(node.name) recovered log entries that were never written, up to \(node.now.last)")
         default: break
         }
     }

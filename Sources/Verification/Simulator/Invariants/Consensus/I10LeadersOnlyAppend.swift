@@ -13,10 +13,10 @@ final class LeadersOnlyAppend: Invariant {
         let node = chronicle.nodes[place]
         guard node.now.role == .leader else { return }
         if let truncated = change.truncated {
-            throw violation("\(node.name) leads and removes its entries from \(truncated.from) on")
+            throw violation("leader \(node.name) truncated its log from \(truncated.from)")
         }
         if let position = change.resetTo {
-            throw violation("\(node.name) leads and lets its log begin anew after \(position)")
+            throw violation("leader \(node.name) reset its log to \(position)")
         }
     }
 }

@@ -2,12 +2,12 @@ import Consensus
 import Primitives
 
 /// Thesis 3.6.2 and figure 3.7: "Raft never commits log entries from previous terms by counting replicas.
-/// Only log entries from the leader's current term are committed by counting replicas". And only leaders
-/// count. Bug L2.
+/// Only log entries from the leader's current term are committed by counting replicas". Only leaders count
+/// replicas.
 final class CommittedInOwnTerm: Invariant {
     static let name = "I11"
     static let promise =
-        "Entries are committed by a leader first, and never without an entry of its own term at their end."
+        "Entries are first committed by a leader, and only up to an entry of its own term."
     let facts: FactKinds = [.committed, .grown]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -22,12 +22,12 @@ final class CommittedInOwnTerm: Invariant {
                     + "of term \(term?.description ?? "unknown")")
         case .grown(let place, let from, let upTo):
             let node = chronicle.nodes[place]
-            // Who commits that it votes no more has led until then.
+            // A node that commits its own removal as a voter was the leader until that point.
             let hasLed = node.before.role == .leader && node.before.term == node.now.term
             try demand(
                 node.now.role == .leader || hasLed,
-                "\(node.name) is a \(node.now.role) and takes \(from)...\(upTo) for committed, which no "
-                    + "leader has committed")
+                "\(node.name) is a \(node.now.role) and marked \(from)...\(upTo) as committed before "
+                    + "any leader did")
         default: break
         }
     }

@@ -1,12 +1,11 @@
 import Consensus
 import Primitives
 
-/// Thesis 3.5: an entry is committed "once the leader that created the entry has replicated it on a
-/// majority of the servers", on stable storage (figure 3.1: log[] is "updated on stable storage before
-/// responding"). Bugs E6, L4, D1, D9.
+/// Thesis 3.5: an entry is committed "once the leader that created the entry has replicated it on a majority
+/// of the servers", on stable storage (figure 3.1: log[] is "updated on stable storage before responding").
 final class CommittedIsDurable: Invariant {
     static let name = "I12"
-    static let promise = "What is committed is durable on a quorum at that moment."
+    static let promise = "An entry is durable on a quorum when it is committed."
     let facts: FactKinds = [.grown]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -26,11 +25,11 @@ final class CommittedIsDurable: Invariant {
 }
 
 extension DiskGhost {
-    /// Whether what is durable holds the same as `other` up to an index, in the log or in a checkpoint.
+    /// Returns whether the durable log or a checkpoint matches `other` up to `index`.
     func holds(_ index: LogIndex, of other: LogGhost) -> Bool {
         index <= log.base.index || index <= checkpointed || log.chain(at: index) == other.chain(at: index)
     }
 
-    /// The last entry that the newest checkpoint stands for.
+    /// The last index covered by the newest checkpoint.
     var checkpointed: LogIndex { checkpoints.last?.index ?? .zero }
 }

@@ -2,14 +2,14 @@ import Consensus
 import Primitives
 
 /// Thesis, figure 3.2, "Leader Completeness": "if a log entry is committed in a given term, then that entry
-/// will be present in the logs of the leaders for all higher-numbered terms". Bugs E5, L1, M2.
+/// will be present in the logs of the leaders for all higher-numbered terms".
 final class LeaderCompleteness: Invariant {
     static let name = "I13"
     static let promise =
-        "Whoever is elected has everything in its log that was committed in the terms before."
+        "A new leader's log contains every entry committed in earlier terms."
     let facts: FactKinds = [.elected, .grown]
-    /// Up to where was committed, and in which term at the latest; late votes may elect somebody in a term
-    /// that others have long left.
+    /// The commit index reached by each term. Delayed votes may elect a leader in a term that other nodes
+    /// left long ago.
     private var commits: [(upTo: LogIndex, term: Term)] = []
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {

@@ -1,12 +1,12 @@
 import Consensus
 import Primitives
 
-/// Thesis, figure 3.1: entries are only removed "if an existing entry conflicts with a new one (same
-/// index but different terms)", which never happens to a committed one. Bugs L1, L6, L17, S16.
+/// Thesis, figure 3.1: entries are only removed "if an existing entry conflicts with a new one (same index
+/// but different terms)", which never happens to a committed entry.
 final class CommittedStays: Invariant {
     static let name = "I14"
     static let promise =
-        "No committed entry is ever removed from a log, nor one that agrees with the leader's."
+        "An entry is never removed from a log if it is committed or matches the leader's."
     let facts: FactKinds = [.logged]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -15,7 +15,7 @@ final class CommittedStays: Invariant {
         if let position = change.resetTo {
             try demand(
                 position.index >= node.before.commit,
-                "\(node.name) lets its log begin anew after \(position), with \(node.before.commit) committed"
+                "\(node.name) reset its log to \(position), below its commit index \(node.before.commit)"
             )
         }
         guard let (from, last) = change.truncated, let removed = change.truncatedMark else { return }
@@ -27,6 +27,6 @@ final class CommittedStays: Invariant {
             "\(node.name) removes \(from)...\(last): \(from)@\(removed.term) is committed")
         try demand(
             node.memory.mark(at: from) != removed,
-            "\(node.name) removes \(from)...\(last) to put the same entry at \(from)")
+            "\(node.name) removes \(from)...\(last) and appends the same entry at \(from)")
     }
 }

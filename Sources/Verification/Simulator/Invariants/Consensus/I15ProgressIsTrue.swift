@@ -2,12 +2,12 @@ import Consensus
 import Primitives
 
 /// Thesis, figure 3.1: matchIndex is the "index of highest log entry known to be replicated on server", which
-/// "increases monotonically". Looked at whenever a follower has answered. Bugs L5, L7, L14, L15.
+/// "increases monotonically". Checked after every append response.
 final class ProgressIsTrue: Invariant {
     static let name = "I15"
     static let promise =
-        "What a leader takes for replicated on a follower is durable there, never shrinks in a term, and "
-        + "ends before what it sends next."
+        "A follower's match index is durable on that follower, never decreases within a term, and is "
+        + "below its next index."
     let facts: FactKinds = [.receivedLog, .turned]
     private var answered: Int?
     private var known: [Int: (term: Term, matches: [NodeID: LogIndex])] = [:]
@@ -29,24 +29,27 @@ final class ProgressIsTrue: Invariant {
 
     private func check(_ peer: PeerView, of node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
         var old = known[node.index]?.matches.updateValue(peer.match, forKey: peer.id) ?? .zero
-        // Who has lost its disk, or starts and can't know yet, says so and is sent the log again.
+        // A follower that lost its disk, or that just started and cannot rule that out, reports it and
+        // receives the log again.
         let hasJoined = chronicle.configurations.first?.configuration.contains(peer.id) == false
         if let follower = chronicle.node(peer.id), follower.hasForgotten || follower.life > 1 || hasJoined {
             old = min(old, peer.match)
         }
         try demand(
             peer.match >= old,
-            "\(node.name) takes less for replicated on \(peer.id): \(old), now \(peer.match)")
-        try demand(peer.next > peer.match, "\(node.name) sends \(peer.id) what it has: \(peer)")
-        // A follower in a later term may have removed what it once had; one whose disk lies may not have it.
-        // What one acknowledged before it lost its disk may arrive later, and counts as long as it has no
-        // vote.
+            "\(node.name) lowered the match index of \(peer.id) from \(old) to \(peer.match)")
+        try demand(
+            peer.next > peer.match,
+            "\(node.name) has a next index for \(peer.id) that is not above its match index: \(peer)")
+        // A follower in a later term may have truncated the entries, and one with a faulty disk may have lost
+        // them. An acknowledgement from before a disk loss may arrive late, and counts while the follower
+        // abstains.
         guard peer.match > old, let follower = chronicle.node(peer.id), !follower.isInjured,
             follower.now.term == node.now.term
         else { return }
         try demand(
             follower.holds(peer.match, of: node.memory) || peer.match <= node.memory.base.index,
-            "\(node.name) takes \(peer.match) for replicated on \(follower.name), where the log is durable "
-                + "up to \(follower.disk.log.last)")
+            "\(node.name) has match index \(peer.match) for \(follower.name), whose log is durable "
+                + "only up to \(follower.disk.log.last)")
     }
 }

@@ -1,14 +1,14 @@
 import Consensus
 import Primitives
 
-/// Thesis, section 3.5 and chapter 5: the log is a sequence without gaps, in which terms never decrease, and
-/// what was cut off its front is in a snapshot. Also: a node's log in memory is what it has asked to persist,
-/// no more and no less. Bugs S1, S12, S13, L18.
+/// Thesis, section 3.5 and chapter 5: the log has no gaps, its terms never decrease, and a snapshot covers
+/// its compacted prefix. In addition, a node's in-memory log is exactly the log that it submitted for
+/// persistence.
 final class LogsAreWhole: Invariant {
     static let name = "I16"
     static let promise =
-        "A log has no gaps, its terms never decrease, it reaches back to a snapshot, and nothing is in "
-        + "memory that was not sent to the disk."
+        "A log has no gaps, its terms never decrease, it reaches back to a snapshot, and every entry "
+        + "in memory was sent to the disk."
     let facts: FactKinds = [.logged, .turned]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {

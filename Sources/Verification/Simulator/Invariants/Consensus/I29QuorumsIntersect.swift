@@ -1,14 +1,13 @@
 import Consensus
 import Primitives
 
-/// Thesis, chapter 4: it must not be possible that two leaders are elected in the same term by majorities of
-/// different configurations. So any quorum of what one node takes for the configuration shares a node
-/// with any quorum of what another does. But for those who lack a change that is committed: each quorum of
-/// theirs has a node that holds it, and votes for nobody without it. Looked at when a node starts or changes
-/// its configuration. Bugs M1 to M5, M12.
+/// Thesis, chapter 4: majorities of different configurations must not be able to elect two leaders in one
+/// term. So every quorum of one node's configuration must intersect every quorum of another's. Nodes that
+/// lack a committed change are exempt, because each of their quorums contains a node that has the change and
+/// will not vote for them. Checked when a node starts or changes its configuration.
 final class QuorumsIntersect: Invariant {
     static let name = "I29"
-    static let promise = "Any two quorums that nodes may act by at the same time have a node in common."
+    static let promise = "Any two quorums that nodes could use at the same time have a node in common."
     let facts: FactKinds = [.started, .turned]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -31,20 +30,19 @@ final class QuorumsIntersect: Invariant {
             else { continue }
             try demand(
                 Self.mustIntersect(own, other),
-                "\(chronicle.nodes[place].name) acts by \(own), \(node.name) by \(other): their quorums may "
-                    + "be disjoint")
+                "\(chronicle.nodes[place].name) uses \(own) and \(node.name) uses \(other): their "
+                    + "quorums may be disjoint")
         }
     }
 
     private func holdsLastChange(_ node: NodeGhost, _ chronicle: Chronicle) -> Bool {
         let last = chronicle.configurations.last?.index ?? .zero
-        // What a former leader has added may stand at the same place, or after it.
+        // An entry from a former leader may occupy the same index or a later one.
         return node.now.commit >= last || node.memory.chain(at: last) == chronicle.ledger.chain(at: last)
     }
 
-    /// Whether no quorum of one configuration is disjoint from some quorum of the other. Tries every set of
-    /// nodes: there are few. Of more than 16 nodes only sizes are compared, which is enough without a joint
-    /// change.
+    /// Returns whether every quorum of `a` intersects every quorum of `b`, by trying all subsets of nodes.
+    /// Above 16 nodes it compares only sizes, which suffices without a joint configuration.
     static func mustIntersect(_ a: Configuration, _ b: Configuration) -> Bool {
         let nodes = Configuration(voters: a.voters + a.outgoing, learners: b.voters + b.outgoing).members
         guard nodes.count <= 16 else { return mustIntersect(a.voters, b.voters) }

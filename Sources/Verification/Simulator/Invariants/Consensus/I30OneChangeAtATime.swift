@@ -1,9 +1,9 @@
 import Consensus
 import Primitives
 
-/// Thesis 4.1: a change of members is only begun when the one before is committed; and, from the
-/// correction of the single-server change (Ongaro, raft-dev 2015), not before the leader has committed an
-/// entry of its own term. Bugs M1, M3, M4.
+/// Thesis 4.1: a membership change starts only after the previous one is committed. Following the correction
+/// to single-server changes (Ongaro, raft-dev 2015), the leader must also have committed an entry of its own
+/// term.
 final class OneChangeAtATime: Invariant {
     static let name = "I30"
     static let promise =
@@ -14,13 +14,13 @@ final class OneChangeAtATime: Invariant {
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
         guard case .logged(let place, let change) = fact, !change.configurations.isEmpty else { return }
         let node = chronicle.nodes[place]
-        // A follower takes in one message what its leader has added and committed one after the other, so
-        // only what nobody has committed counts.
+        // A follower may receive in one message several changes that the leader committed in sequence, so
+        // count only those that no node has committed.
         let open = node.configurations.filter { $0.index > max(node.now.commit, chronicle.ledger.lastIndex) }
         try demand(
             open.count <= 1,
             "\(node.name) has uncommitted configurations at \(open.map { "\($0.index)" })")
-        // What it took over from others earlier in this turn is of an earlier term.
+        // Entries received from other nodes earlier in this turn belong to an earlier term.
         guard node.now.role == .leader,
             change.configurations.contains(where: { node.memory.term(at: $0.index) == node.now.term })
         else { return }

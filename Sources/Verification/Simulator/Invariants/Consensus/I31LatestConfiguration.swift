@@ -2,12 +2,11 @@ import Consensus
 import Primitives
 
 /// Thesis 4.1: a server "always uses the latest configuration in its log, regardless of whether the entry is
-/// committed", and "must be prepared to fall back to the previous configuration in its log". Bugs M5, M11,
-/// S11.
+/// committed", and "must be prepared to fall back to the previous configuration in its log".
 final class LatestConfiguration: Invariant {
     static let name = "I31"
     static let promise =
-        "A node acts by the latest configuration of its log or snapshot, also after a truncation."
+        "A node uses the latest configuration in its log or snapshot, even after a truncation."
     let facts: FactKinds = [.logged, .started]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -18,21 +17,21 @@ final class LatestConfiguration: Invariant {
         if let latest = node.configurations.last {
             try demand(
                 node.now.configurationIndex == latest.index,
-                "\(node.name) acts by the configuration at \(node.now.configurationIndex), its log has one "
-                    + "at \(latest.index)")
+                "\(node.name) uses the configuration at \(node.now.configurationIndex), but its log "
+                    + "has one at \(latest.index)")
             let used = chronicle.source?.configuration(of: place)
             try demand(
                 used == nil || used == latest.configuration,
-                "\(node.name) acts by \(used?.description ?? "nothing"), its log says \(latest.configuration)"
+                "\(node.name) uses \(used?.description ?? "nothing"), but its log has \(latest.configuration)"
             )
         } else if let truncated = change.truncated {
             try demand(
                 node.now.configurationIndex < truncated.from,
-                "\(node.name) acts by the configuration at \(node.now.configurationIndex), but its log was "
-                    + "cut from \(truncated.from) on")
+                "\(node.name) uses the configuration at \(node.now.configurationIndex), but its log "
+                    + "was truncated from \(truncated.from)")
         }
     }
-    /// What comes from a checkpoint or a log that was read is what was committed there.
+    /// Checks that a configuration recovered from a checkpoint or log matches the committed one.
     private func checkCommitted(_ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
         guard node.now.configurationIndex <= node.now.commit, !node.isForeign,
             let known = chronicle.members(at: node.now.commit),
@@ -40,7 +39,7 @@ final class LatestConfiguration: Invariant {
         else { return }
         try demand(
             used == known,
-            "\(node.name) has committed up to \(node.now.commit), where \(known) decide, and "
-                + "acts by \(used)")
+            "\(node.name) has committed up to \(node.now.commit), where the configuration is \(known), "
+                + "but uses \(used)")
     }
 }

@@ -1,14 +1,14 @@
 import Consensus
 import Primitives
 
-/// Thesis 4.2.3: a server that was removed "will not receive heartbeats, so it will time out and start new
-/// elections"; so it is told, and keeps silent. Its number is given to nobody, lest what it promised counts
-/// for somebody else. Bugs M7, M10.
+/// Thesis 4.2.3: a removed server "will not receive heartbeats, so it will time out and start new elections".
+/// So it is notified of its removal and stays silent. Its id is never reused, so that its votes and
+/// acknowledgements cannot count for another node.
 final class RemovedForGood: Invariant {
     static let name = "I32"
     static let promise =
-        "Who was removed comes back under no old number, is sent nothing by a leader, and asks for no votes "
-        + "once it was told."
+        "A removed node never rejoins under its old id, receives nothing from a leader, and does not "
+        + "campaign once notified."
     let facts: FactKinds = [.grown, .sentLog, .sentHeartbeat, .turned]
     private var members: Set<NodeID> = []
     private var gone: Set<NodeID> = []
@@ -25,7 +25,7 @@ final class RemovedForGood: Invariant {
             let node = chronicle.nodes[place]
             try demand(
                 !node.isRemoved || node.now.role == .follower,
-                "\(node.name) was told that it was removed, and is a \(node.now.role)")
+                "\(node.name) was notified of its removal but is a \(node.now.role)")
         default: break
         }
     }
@@ -45,12 +45,13 @@ final class RemovedForGood: Invariant {
         case .append, .heartbeat, .installSnapshot: break
         default: return
         }
-        // What was in line before all agreed may still leave.
+        // Messages queued before the removal was applied may still be sent.
         guard node.now.role == .leader, message.term == node.now.term,
             let agreed = chronicle.members(at: node.now.applied), !agreed.contains(message.to),
             let members = chronicle.source?.configuration(of: node.index)
         else { return }
         try demand(
-            members.contains(message.to), "\(node.name) goes on leading \(message.to), and has \(members)")
+            members.contains(message.to),
+            "\(node.name) still replicates to \(message.to), which is not in \(members)")
     }
 }

@@ -3,11 +3,11 @@ import NodeCore
 import Primitives
 import Replication
 
-/// Thesis 4.2.1: a server that joins an otherwise whole cluster without a log would leave it without a
-/// majority that can commit, so it "joins the cluster as a non-voting member" until it has caught up. Bug M6.
+/// Thesis 4.2.1: adding a voter with an empty log could leave the cluster unable to commit, so a server
+/// "joins the cluster as a non-voting member" until it has caught up.
 final class VotesForTheReady: Invariant {
     static let name = "I60"
-    static let promise = "Nobody is given a vote before it holds nearly all that is committed."
+    static let promise = "A node is promoted to voter only when it has nearly all committed entries."
     let facts: FactKinds = [.logged]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -21,7 +21,7 @@ final class VotesForTheReady: Invariant {
                 let held = chronicle.node(voter)?.holding ?? .zero
                 try demand(
                     held > .zero && held + limits.replicaLimits.joiningLag >= node.before.commit,
-                    "\(node.name) gives \(voter) a vote, which holds the log up to \(held) of "
+                    "\(node.name) promoted \(voter), which has the log only up to \(held) of "
                         + "\(node.before.commit)")
             }
         }
@@ -29,7 +29,7 @@ final class VotesForTheReady: Invariant {
 }
 
 extension NodeGhost {
-    /// Up to where it held the log or a checkpoint, whatever became of its disk since.
+    /// The highest index that the node held in its log or a checkpoint, even if it has since lost its disk.
     fileprivate var holding: LogIndex {
         max(disk.log.lastIndex, disk.checkpointed, lost?.log.lastIndex ?? .zero)
     }

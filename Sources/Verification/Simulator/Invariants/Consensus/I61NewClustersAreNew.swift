@@ -5,13 +5,13 @@ import Replication
 import Store
 import WAL
 
-/// Who restores a backup, or recovers what a lost majority has left, begins a cluster of its own: nobody of
-/// the old one may be waited for, or counted. Tried once at the end of each run in which members change, by
-/// what `parley restore` and the first start after it do. Bug M9.
+/// Restoring a backup or recovering from the loss of a majority starts a new cluster, which must not wait for
+/// or count any old member. Checked at the end of each run with a membership change, by repeating the steps
+/// of `parley restore` and the first start.
 final class NewClustersAreNew: Invariant {
     static let name = "I61"
     static let promise =
-        "A cluster that begins with the state of another one has the members that it was given alone."
+        "A cluster restored from another cluster's state has only the members that it was given."
     let facts: FactKinds = [.ended]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -41,7 +41,7 @@ final class NewClustersAreNew: Invariant {
         try lead(replica)
     }
 
-    /// Lets the only member lead, and looks whether it is content with that.
+    /// Runs the only member and checks that it becomes a ready leader without peers.
     private func lead(_ replica: Replica) throws(Violation) {
         let peers = replica.members.map(\.id).filter { $0 != replica.raft.id }
         var node = Node(cluster: ClusterID(1), peers: peers, replica: replica, incarnation: 1)
@@ -61,7 +61,7 @@ final class NewClustersAreNew: Invariant {
         let members = node.replica.raft.configuration
         try demand(
             node.replica.raft.isReady && node.links.isEmpty && members == Configuration(voters: [node.own]),
-            "who restores a backup alone has the members \(members) and \(node.links.count) peers: "
+            "a single-node restore has the members \(members) and \(node.links.count) peers: "
                 + "\(node.replica.raft)")
     }
 }

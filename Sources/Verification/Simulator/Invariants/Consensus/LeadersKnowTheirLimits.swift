@@ -1,11 +1,11 @@
 import Consensus
 import Primitives
 
-/// Thesis 3.10: during a transfer of leadership "the prior leader stops accepting new client requests", lest
-/// the target never catches up. Bug E14.
+/// Thesis 3.10: during a leadership transfer "the prior leader stops accepting new client requests", so that
+/// the target can catch up.
 final class TransfersHoldWrites: Invariant {
     static let name = "transfer"
-    static let promise = "A leader that hands over adds nothing to its log until that is over."
+    static let promise = "A leader appends nothing to its log during a leadership transfer."
     let facts: FactKinds = [.turned]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -16,16 +16,20 @@ final class TransfersHoldWrites: Invariant {
         else { return }
         try demand(
             new.last == old.last,
-            "\(chronicle.nodes[place].name) hands over to \(target) and adds entries up to \(new.last)")
+            """
+            \(chronicle.nodes[place].name) appended entries up to \(new.last) while transferring leadership \
+            to \(target)
+            """
+        )
     }
 }
 
 /// Thesis 6.2: "a leader in Raft steps down if an election timeout elapses without a successful round of
-/// heartbeats to a majority of its cluster". It looks with each heartbeat that is due, so it may be one
-/// interval late by its own clock. Looked at in every eighth turn of a leader. Bugs E17, R3.
+/// heartbeats to a majority of its cluster". The leader checks at each heartbeat, so it may be one interval
+/// late by its own clock. Checked on every eighth turn of a leader.
 final class LeadersHearQuorums: Invariant {
     static let name = "quorum"
-    static let promise = "A leader that has heard no quorum for an election timeout steps down."
+    static let promise = "A leader that has not heard from a quorum for an election timeout steps down."
     let facts: FactKinds = [.turned]
     private var turns = 0
 
@@ -49,7 +53,7 @@ final class LeadersHearQuorums: Invariant {
         }
         try demand(
             isHeard,
-            "\(node.name) leads in term \(node.now.term) and has heard no quorum for "
+            "\(node.name) leads in term \(node.now.term) but has not heard from a quorum for "
                 + "\(patience.milliseconds) ms")
     }
 }

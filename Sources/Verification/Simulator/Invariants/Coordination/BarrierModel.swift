@@ -1,12 +1,11 @@
 import Primitives
 import Store
 
-// Barriers once more: written from the rules, over lists instead of rows, and without looking at how the
-// store does it.
+// An independent implementation of barriers, written from the specification and using lists instead of rows.
 
-/// What barriers must be.
+/// The reference model of barriers.
 struct BarrierModel {
-    /// What is told of a barrier, or of a party's wait.
+    /// The result of a barrier operation or of a party's wait.
     enum Fate: Equatable {
         case released(UInt64, index: Int?, parties: Int)
         case waiting(UInt64, arrived: Int, parties: Int)
@@ -43,7 +42,7 @@ struct BarrierModel {
                 }
         }
 
-        /// Nil if it is not about barriers.
+        /// Returns nil if the outcome is unrelated to barriers.
         init?(_ outcome: Outcome) {
             switch outcome {
             case .coordinated:
@@ -68,9 +67,9 @@ struct BarrierModel {
     struct Member: Equatable {
         var name: String
         var lease: String?
-        /// The request that waits for the others.
+        /// The request that is waiting for the other parties.
         var request: RequestID?
-        /// In the order of arrival; zero before all have arrived.
+        /// The position in arrival order, or zero until all parties have arrived.
         var index = 0
         var hasLeft = false
         var isTold = false
@@ -80,24 +79,24 @@ struct BarrierModel {
         var name: String
         var terms: BarrierTerms
         var generation: UInt64 = 1
-        /// Who has arrived, in that order; nobody if it stays open.
+        /// The members that have arrived, in order. Empty if the barrier stays open.
         var here: [Member] = []
-        /// The generation that was released last, its parties, and how many of them have left.
+        /// The most recently released generation, its members, and how many of them have left.
         var released: UInt64 = 0
         var gone: [Member] = []
         var left = 0
         var broken: BarrierBreak.Cause?
 
         var isOpen: Bool { terms.isOnce && released == generation }
-        /// How many are said to have arrived.
+        /// The number of arrivals that the barrier reports.
         var count: Int { isOpen ? gone.count : here.count }
     }
 
     var barriers: [String: Barrier] = [:]
-    /// How waits have ended in the entry that is being looked at.
+    /// The results of the waits that the current entry ended.
     var ended: [RequestID: Fate] = [:]
 
-    /// What an entry asks for; `leases` are those that live. Nil if it is about something else.
+    /// Applies an action, given the live `leases`. Returns nil if the action is unrelated to barriers.
     mutating func follow(_ action: any Action, _ request: RequestID, _ leases: Set<String>) -> Fate? {
         switch action {
         case let put as PutBarrier:
@@ -127,7 +126,7 @@ struct BarrierModel {
         }
     }
 
-    /// Changes a barrier unless that is refused.
+    /// Applies `body` to a barrier, and discards the change if it is rejected.
     private mutating func change(
         _ name: String, _ body: (inout Barrier, inout [RequestID: Fate]) -> Fate
     ) -> Fate {
@@ -137,13 +136,13 @@ struct BarrierModel {
         return fate
     }
 
-    /// A barrier is deleted.
+    /// Deletes a barrier.
     mutating func end(_ name: String) {
         barriers[name]?.end(.deleted, &ended)
         barriers[name] = nil
     }
 
-    /// Whoever waited for the end of a request has gone.
+    /// Withdraws a waiting request whose client has disconnected.
     mutating func abandon(_ request: RequestID) {
         for name in barriers.keys {
             barriers[name]?.here.removeAll { $0.request == request }
@@ -153,8 +152,8 @@ struct BarrierModel {
         }
     }
 
-    /// Leases have ended together. Which of several members is said to have broken a barrier is taken from
-    /// the store.
+    /// Handles leases that ended together. If several members could have broken a barrier, the model accepts
+    /// the store's choice.
     mutating func end(leases: Set<String>, told: (String) -> BarrierBreak.Cause?) {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }
@@ -174,7 +173,7 @@ struct BarrierModel {
         }
     }
 
-    /// A wait was over, as the store tells it. Answers whether that can be.
+    /// Applies a timeout that the store reported, and returns whether its result is valid.
     mutating func timeOut(_ request: RequestID, _ fate: Fate) -> Bool {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }
@@ -239,7 +238,7 @@ extension BarrierModel.Barrier {
         return .released(released, index: gone[place].index, parties: gone.count)
     }
 
-    /// All have arrived, the one at a place last.
+    /// Releases the barrier. `last` is the index of the last member to arrive.
     private mutating func release(_ last: Int, _ ended: inout Ended) -> BarrierModel.Fate {
         for member in gone {
             if let waiting = member.request { ended[waiting] = .broken(released, .overtaken) }

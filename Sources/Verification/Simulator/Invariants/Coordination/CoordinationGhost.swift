@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Store
 
-/// What an entry did to leases, locks, queues and the like, and how these stand after it.
+/// An entry's effect on leases, locks, queues and other coordination state, and that state afterwards.
 struct CoordinationGhost: Sendable {
     /// A lock, an election or a semaphore.
     struct Seat: Sendable {
@@ -11,42 +11,41 @@ struct CoordinationGhost: Sendable {
         var waiters: [SeatCandidate]
     }
 
-    /// A barrier, with who has arrived in its present generation, and who belonged to the one that was
-    /// released last, in the order of arrival.
+    /// A barrier with the members of its current and its last released generation, in arrival order.
     struct Barrier: Sendable {
         var state: Store.Barrier
         var here: [BarrierMember]
         var gone: [BarrierMember]
     }
 
-    /// What the entry says, without its fences.
+    /// The entry's command, without its fences.
     var command: Command
-    /// The tokens that must be current for it to change anything.
+    /// The fencing tokens that must be current for the command to take effect.
     var fences: [Fence] = []
-    /// What happened that somebody outside the state waits for.
+    /// The notifications that the entry produced.
     var news: [Coordination.News]
     var leases: [Lease]
     var seats: [Seat]
     var queues: [Queue]
     var barriers: [Barrier]
-    /// Nil if the entry has nothing to do with tasks.
+    /// Nil if the entry is unrelated to tasks.
     var work: WorkGhost?
-    /// Nil if the entry has nothing to do with jobs.
+    /// Nil if the entry is unrelated to jobs.
     var jobs: JobGhost?
-    /// Nil if the entry has nothing to do with logged messages.
+    /// Nil if the entry is unrelated to logged messages.
     var inboxes: InboxGhost?
-    /// The keys that only the clients of these things use, with the leases that they are under.
+    /// The keys reserved for coordination clients, with their leases.
     var keys: [[UInt8]: String?]
 
-    /// Whether the leader says that timers have run out, or how much of them is left.
+    /// Whether the entry is a timer command from the leader, such as a firing or a report of remaining time.
     var isFiring: Bool { if case .coordinate(.timers) = command.operation { true } else { false } }
 
-    /// Whether the leader says that the log's time is ahead.
+    /// Whether the entry rewinds the log's time.
     var turnsBack: Bool {
         if case .coordinate(.timers(.turnBack)) = command.operation { true } else { false }
     }
 
-    /// Nil if the entry is not about them.
+    /// Returns nil if the entry is unrelated to coordination.
     init?(of entry: EntryBook.Known, _ news: [Coordination.News], _ keyspace: borrowing Keyspace) {
         guard entry.kind == .command, Self.isAbout(entry.payload),
             let command = try? Command(decoding: entry.payload)
@@ -82,16 +81,16 @@ struct CoordinationGhost: Sendable {
         }
     }
 
-    /// Puts under leases, coordination, and what has an idempotency key or a fence: operations 8 to 11 of a
-    /// command whose principal is empty.
+    /// Matches operation codes 8 to 11 in a command with an empty principal: leased puts, coordination
+    /// commands, and commands with an idempotency key or a fence.
     private static func isAbout(_ payload: [UInt8]) -> Bool {
         payload.count > 26 && payload[25] == 0 && (8...11).contains(payload[26])
     }
 }
 
-/// A promise about each committed entry that is about leases, locks, queues and the like.
+/// An invariant that is checked on each committed coordination entry.
 protocol CoordinationInvariant: Invariant {
-    /// Takes in the next one, which stands in a term.
+    /// Checks the next such entry, which belongs to `term`.
     func judge(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation)
@@ -109,7 +108,7 @@ extension CoordinationInvariant {
 }
 
 extension Chronicle {
-    /// Calls `body` for each entry of a range that is about leases, locks, queues and the like.
+    /// Calls `body` for each coordination entry in a range.
     func forEachCoordination(
         from: LogIndex, upTo: LogIndex,
         _ body: (LogIndex, StoreGhost.Applied, CoordinationGhost) throws(Violation) -> Void
@@ -125,7 +124,8 @@ extension Chronicle {
 }
 
 extension StoreGhost.Applied {
-    /// What the command did that it asks for; nil if it was known before, or refused for that or by a fence.
+    /// The outcome of executing the command. Nil if it was replayed, or rejected because of cancellation, key
+    /// reuse or a stale fence.
     var ownOutcome: Outcome? {
         switch outcome {
         case .replayed, .refused(.cancelled), .refused(.keyReused), .refused(.fenceStale), nil: nil
@@ -133,7 +133,7 @@ extension StoreGhost.Applied {
         }
     }
 
-    /// Whether it is the first to ask for what it asks for, so that its outcome is kept under its key.
+    /// Whether this is the request's first execution, whose outcome is stored under its idempotency key.
     var isFirst: Bool {
         switch outcome {
         case .replayed, .refused(.cancelled), .refused(.keyReused), nil: false

@@ -1,12 +1,11 @@
 import Primitives
 import Store
 
-// Leases, the keys under them, and what is held under them, once more: written from the rules in
-// Coordination.md, over lists instead of rows, and without looking at how the store does it. Numbers of
-// timers and fencing tokens are taken from the store, since they are names; everything that follows from them
-// is not.
+// An independent implementation of leases, leased keys and locks, written from Coordination.md and using
+// lists instead of rows. Timer numbers and fencing tokens are arbitrary identifiers and are copied from the
+// store; everything else is computed.
 
-/// What leases, locks, elections and semaphores must be.
+/// The reference model of leases, locks, elections and semaphores.
 struct HoldingModel {
     struct Lease: Equatable {
         var timer: UInt64 = 0
@@ -21,10 +20,10 @@ struct HoldingModel {
         var mode: SeatMode
         var permits: UInt64
         var priority: UInt64
-        /// Nil if it gets one of its own when it is let in.
+        /// Nil if the party gets a private lease when it is granted the lock.
         var lease: String?
         var token: UInt64 = 0
-        /// Of the wait.
+        /// The timer for the wait timeout.
         var timer: UInt64 = 0
     }
 
@@ -32,7 +31,7 @@ struct HoldingModel {
         var permits: UInt64 = 0
         var holders: [Party] = []
         var waiters: [Party] = []
-        /// The timer of the delay after the end of a lease; zero before the store has told it.
+        /// The lock-delay timer after a lease expired, or zero until the store reports its number.
         var delay: UInt64?
         var delayedMode = SeatMode.write
 
@@ -50,12 +49,12 @@ struct HoldingModel {
         }
     }
 
-    /// How a request for something ended, as far as the rules say.
+    /// The expected result of an acquire request.
     enum Verdict: Equatable { case granted, waiting, refused }
 
     var leases: [String: Lease] = [:]
     var seats: [SeatName: Seat] = [:]
-    /// The leases of workers, participants and members, by what they are and their names.
+    /// The leases of workers, participants and group members, keyed by kind and name.
     private var registered: [String: String] = [:]
     /// The keys, with their leases.
     var keys: [[UInt8]: String?] = [:]
@@ -80,7 +79,7 @@ struct HoldingModel {
         }
     }
 
-    /// A lease that was made for one thing ends with it.
+    /// Ends a private lease once nothing is attached to it.
     mutating func endIfUnused(_ id: String?) {
         guard let id, let lease = leases[id], lease.isPrivate, !keys.values.contains(id),
             !seats.values.contains(where: { $0.holders.contains { $0.lease == id } })
@@ -88,13 +87,13 @@ struct HoldingModel {
         leases[id] = nil
     }
 
-    /// A worker or a participant has made itself known, under a lease of its own.
+    /// Registers a worker, participant or group member with a private lease.
     mutating func register(_ name: String, under id: String) {
         leases[id] = Lease(isPrivate: true, deletes: true, lockDelay: 0)
         registered[name] = id
     }
 
-    /// It has gone, and its lease with it.
+    /// Removes a registration and its lease.
     mutating func remove(_ name: String) {
         if let id = registered.removeValue(forKey: name) { leases[id] = nil }
     }
@@ -110,7 +109,7 @@ struct HoldingModel {
         endIfUnused(old)
     }
 
-    // MARK: Seats
+    // MARK: Locks
 
     mutating func acquire(_ asked: SeatRequest, _ request: RequestID) -> Verdict {
         if let lease = asked.lease, leases[lease] == nil { return .refused }
@@ -131,7 +130,7 @@ struct HoldingModel {
         return .waiting
     }
 
-    /// Whether somebody held it with this token.
+    /// Releases a lock, and returns whether it was held with this token.
     mutating func release(_ seat: SeatName, token: UInt64) -> Bool {
         guard let place = seats[seat]?.holders.firstIndex(where: { $0.token == token }),
             let lease = seats[seat]?.holders.remove(at: place).lease
@@ -161,7 +160,7 @@ struct HoldingModel {
         }
     }
 
-    /// Timers have run out.
+    /// Applies expired timers.
     mutating func fire(_ numbers: [UInt64]) {
         var expired: [String] = []
         for number in numbers {
@@ -171,11 +170,11 @@ struct HoldingModel {
                 if seats[seat]?.delay == number { seats[seat]?.delay = nil }
             }
         }
-        // Those that end together end before anybody gets what they held.
+        // Leases that expire together all end before any of their locks is granted again.
         for id in expired { end(lease: id, hasExpired: true) }
     }
 
-    /// Lets in who may be let in now: by priority, then in the order of the log, and nobody overtakes.
+    /// Grants locks to eligible waiters, by priority and then in log order. No waiter skips the queue.
     mutating func letIn() {
         for seat in seats.keys {
             guard var state = seats[seat] else { continue }
@@ -194,13 +193,13 @@ struct HoldingModel {
 }
 
 extension HoldingModel.Seat {
-    /// The place of who is let in next.
+    /// The index of the next waiter to be granted the lock.
     var next: Int? {
         guard let highest = waiters.map(\.priority).max() else { return nil }
         return waiters.firstIndex { $0.priority == highest }
     }
 
-    /// Who waits, in the order in which they are let in.
+    /// The waiters in grant order.
     var queue: [HoldingModel.Party] {
         Set(waiters.map(\.priority)).sorted(by: >).flatMap { priority in
             waiters.filter { $0.priority == priority }

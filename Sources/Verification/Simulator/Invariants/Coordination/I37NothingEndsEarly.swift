@@ -3,14 +3,13 @@ import NodeCore
 import Primitives
 import Store
 
-/// Nothing that lasts for a while is over before that while has passed in true time, since the entry that
-/// began or prolonged it came into being (``Lasting``): leases, waits, delays of locks and messages,
-/// visibility. What a stopped process or a new leader adds makes it longer, never shorter. Bugs LK1, LK6,
-/// LK7.
+/// Leases, waits, lock delays, message delays and visibility timeouts never expire early. They are measured
+/// in true time from the creation of the entry that started or renewed them (``TimedSpan``). A paused process
+/// or a leader change may lengthen them but never shorten them.
 final class NothingEndsEarly: LastingInvariant {
     static let name = "I37"
     static let promise =
-        "No lease, wait, delay or visibility ends before its time, by any clock that is at most 5 % fast."
+        "No lease, wait, delay or visibility timeout expires early, given clocks that run at most 5 % fast."
 
     private struct Wait {
         var wait: Lasting
@@ -22,7 +21,7 @@ final class NothingEndsEarly: LastingInvariant {
     /// Waits at barriers.
     private var parties: [RequestID: Lasting] = [:]
     private var closed: [SeatName: Lasting] = [:]
-    /// By the number of the message's place.
+    /// Keyed by message number.
     private var messages: [UInt64: Lasting] = [:]
     private var seats: [CoordinationGhost.Seat] = []
 
@@ -101,7 +100,7 @@ final class NothingEndsEarly: LastingInvariant {
         }
     }
 
-    /// Somebody was let in.
+    /// Records a lock grant and checks the lock delay.
     private func note(_ grant: SeatGrant, timeToLive: Int64, _ now: Moment) throws(Violation) {
         if grant.lease.isPrivate {
             leases[grant.lease.id] = Lasting(since: now.made, milliseconds: timeToLive)
@@ -123,7 +122,7 @@ final class NothingEndsEarly: LastingInvariant {
             for message in received.items {
                 guard let receipt = message.receipt else { continue }
                 if let last = messages[receipt.message] {
-                    try demand(last, is: now, "the time of message \(message.id) until it is handed out")
+                    try demand(last, is: now, "the delay or visibility timeout of message \(message.id)")
                 }
                 messages[receipt.message] = Lasting(
                     since: now.made, milliseconds: asked.visibility > 0 ? asked.visibility : usual,
@@ -143,7 +142,7 @@ final class NothingEndsEarly: LastingInvariant {
         }
     }
 
-    /// A firing has ended leases.
+    /// Checks the leases that a timer firing expired.
     private func lookAtEnded(_ ghost: CoordinationGhost, _ now: Moment) throws(Violation) {
         let living = Set(ghost.leases.map(\.id))
         for (id, lasting) in leases.sorted(by: { $0.key < $1.key }) where !living.contains(id) {
@@ -155,7 +154,7 @@ final class NothingEndsEarly: LastingInvariant {
                 delay.mode = hold.mode
                 if let old = closed[seat.state.seat] {
                     if hold.mode == .read { delay.mode = old.mode }
-                    // Of an old delay nothing is known but that it may be over.
+                    // An earlier delay may already have ended.
                     delay.mode = seat.state.delay == nil ? hold.mode : delay.mode
                 }
                 closed[seat.state.seat] = delay

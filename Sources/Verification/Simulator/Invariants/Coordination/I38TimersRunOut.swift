@@ -4,18 +4,17 @@ import Primitives
 import Replication
 import Store
 
-/// What lasts for a while does end. Each node measures every timer of its state, so that whoever comes to
-/// lead can end it; none is put off for longer than it lasts. And when a cluster is whole again, a timer runs
-/// out soon: its duration, by a clock that may be slow by a twentieth, after it was armed or after the last
-/// leader became ready (which may have to begin anew what nobody else has measured), or after it could last
-/// commit nothing for a while, as when a quorum has to wait for somebody's snapshot; a second for a firing
-/// that was lost, and another one for all that takes its time. Bugs LK6, LK11.
+/// Timers eventually fire. Every node tracks every timer, so that any future leader can fire it, and no
+/// deadline is further away than the timer's duration. Once the cluster has healed, a timer must fire within
+/// its duration, on a clock up to 5% slow, after the latest of: being armed, the last leader becoming ready
+/// (it may restart timers), and the last commit stall (such as a quorum waiting for a snapshot). One more
+/// second is allowed for a lost firing and another for other delays.
 final class TimersRunOut: Invariant {
     static let name = "I38"
     static let promise =
-        "Every node measures every timer, and none runs for much longer than it should once all is well."
+        "Every node tracks every timer, and no timer is much overdue once the cluster has healed."
     let facts: FactKinds = [.grown, .committed, .phase, .tick, .ended]
-    /// When an entry was committed last that had waited for more than a second.
+    /// The last time that an entry took more than a second to commit.
     private var stuckUntil = Instant.zero
     private var armed: [UInt64: (at: Instant, milliseconds: Int64)] = [:]
     private var ready: [Int: (term: Term, at: Instant)] = [:]
@@ -66,15 +65,15 @@ final class TimersRunOut: Invariant {
                 missing = number
                 return
             }
-            // Before its first turn it is not known what time it is by its clock.
+            // The node's clock is unknown before its first turn.
             let left = node.clockLife == node.life ? deadline - node.clock : .zero
             if left > .milliseconds(max(Int(duration), 1_000)) { late = (number, left, duration) }
         }
-        if let missing { throw violation("\(node.name) does not measure timer \(missing)") }
+        if let missing { throw violation("\(node.name) does not track timer \(missing)") }
         if let late {
             throw violation(
-                "\(node.name) lets timer \(late.number) of \(late.duration) ms run for "
-                    + "\(late.left.milliseconds) ms more")
+                "\(node.name) has \(late.left.milliseconds) ms left on timer \(late.number), whose "
+                    + "duration is \(late.duration) ms")
         }
     }
 
@@ -90,8 +89,8 @@ final class TimersRunOut: Invariant {
             let longest = Instant.Span.milliseconds(Int(timer.milliseconds) * 20 / 19 + 2_000)
             try demand(
                 chronicle.time - from <= longest,
-                "timer \(number) of \(timer.milliseconds) ms still runs "
-                    + "\((chronicle.time - from).milliseconds) ms after all was well")
+                "timer \(number) of \(timer.milliseconds) ms is still running "
+                    + "\((chronicle.time - from).milliseconds) ms after the cluster recovered")
         }
     }
 }

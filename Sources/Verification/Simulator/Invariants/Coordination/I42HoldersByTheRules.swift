@@ -3,17 +3,16 @@ import NodeCore
 import Primitives
 import Store
 
-/// After every committed entry leases, the keys under them, and who holds and waits for what are those that
-/// the rules make of the entries (``HoldingModel``): a firing ends what it names and nothing that was
-/// prolonged meanwhile, what is under a lease ends with it and at once, nobody holds what another has alone,
-/// nobody is overtaken or forgotten, who was given up holds nothing, and every grant has a greater token than
-/// all before it. Bugs LK1 to LK4, LK9, LK12.
+/// After every committed entry, leases, leased keys, lock holders and waiters match ``LockReferenceModel``. A
+/// firing expires only the timers that it names, and not those renewed since. Everything attached to a lease
+/// ends with it atomically. Exclusive locks have one holder, no waiter is skipped or lost, abandoned requests
+/// hold nothing, and fencing tokens strictly increase.
 final class HoldersByTheRules: CoordinationInvariant {
     static let name = "I42"
     static let promise =
-        "Leases end when they must and with all that is under them; a lock has one writer or readers, a "
-        + "leader is alone, permits suffice; whoever waits is let in by the order of the log, with "
-        + "growing tokens."
+        "Leases end on time together with everything attached; a lock has one writer or only readers, "
+        + "an election has one leader, and permits are never exceeded; waiters are granted in log "
+        + "order with increasing tokens."
     private var model = HoldingModel()
     private var lastToken: UInt64 = 0
 
@@ -25,13 +24,13 @@ final class HoldersByTheRules: CoordinationInvariant {
         try compare(ghost, index)
     }
 
-    // MARK: The entry, by the rules
+    // MARK: Applying the entry to the model
 
     private func follow(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, _ term: Term, _ index: LogIndex
     ) throws(Violation) {
         let outcome = applied.ownOutcome
-        // A member may also have to go since it did not give up partitions in time: see I52.
+        // A member may also be evicted for not releasing partitions in time; see I52.
         for case .stepped(.member(_, let member, _, _, .gone)) in ghost.news {
             model.remove("member \(member.worker)")
         }
@@ -51,7 +50,7 @@ final class HoldersByTheRules: CoordinationInvariant {
                 model.put(key, under: put.lease)
             }
         case (.leasedPut(_, _, _, _, .existing(let id)), .refused(.coordination(.leaseNotFound))?):
-            try demand(model.leases[id] == nil, "entry \(index) finds no lease \(id), which lives")
+            try demand(model.leases[id] == nil, "entry \(index) does not find lease \(id), which is live")
         case (.put(let key, _, _, _), .put?), (.increment(let key, _), .incremented?):
             if key.first == CoordinationClient.keyStart { model.put(key, under: nil) }
         case (.delete(let key, _, _, _), .deleted?):
@@ -125,14 +124,16 @@ final class HoldersByTheRules: CoordinationInvariant {
                 default: .refused
                 }
             try demand(
-                told == verdict, "entry \(index), \(asked), ends with \(told), by the rules with \(verdict)")
+                told == verdict, "entry \(index), \(asked), resulted in \(told); expected \(verdict)")
         case let release as ReleaseLock:
             let token = release.token
             let isReleased = model.release(seat, token: token)
             guard case .coordinated(.seat(.released(let told)))? = outcome else {
-                return try demand(!isReleased, "entry \(index) does not release \(seat) of \(token)")
+                return try demand(!isReleased, "entry \(index) does not release \(seat) with token \(token)")
             }
-            try demand(told == isReleased, "entry \(index) tells of \(seat) of \(token): \(told)")
+            try demand(
+                told == isReleased,
+                "entry \(index) wrongly reports released = \(told) for \(seat) with token \(token)")
         case let renew as RenewLock:
             let isHeld = model.seats[seat]?.holders.contains { $0.token == renew.token } ?? false
             let isRenewed = if case .coordinated? = outcome { true } else { false }
@@ -143,32 +144,34 @@ final class HoldersByTheRules: CoordinationInvariant {
         }
     }
 
-    // MARK: What the store has made of it
+    // MARK: Comparing with the store
 
     private func compare(_ ghost: CoordinationGhost, _ index: LogIndex) throws(Violation) {
         for seat in ghost.seats { try compare(seat, index) }
         let known = Set(ghost.seats.map(\.state.seat))
         for (name, seat) in model.seats where !seat.isNothing && !known.contains(name) {
-            throw violation("after entry \(index) nothing is known of \(name); it must be \(seat)")
+            throw violation("after entry \(index) the store lacks \(name); expected \(seat)")
         }
         let living = Set(ghost.leases.map(\.id))
         for (id, _) in model.leases where !living.contains(id) {
-            throw violation("after entry \(index) lease \(id) is gone, which must live")
+            throw violation("after entry \(index) lease \(id) is gone but should be live")
         }
         for lease in ghost.leases {
-            try demand(model.leases[lease.id] != nil, "after entry \(index) lease \(lease.id) lives on")
+            try demand(
+                model.leases[lease.id] != nil,
+                "after entry \(index) lease \(lease.id) is live but should have ended")
             model.leases[lease.id]?.timer = lease.timer
         }
         try demand(
             ghost.keys == model.keys,
-            "after entry \(index) there are \(Self.words(ghost.keys)); by the rules \(Self.words(model.keys))"
+            "after entry \(index) the store has \(Self.words(ghost.keys)); expected \(Self.words(model.keys))"
         )
     }
 
     private func compare(_ seat: CoordinationGhost.Seat, _ index: LogIndex) throws(Violation) {
         let name = seat.state.seat
         guard var expected = model.seats[name] else {
-            throw violation("after entry \(index) there is \(seat.state), and must be nothing")
+            throw violation("after entry \(index) the store has \(seat.state); expected nothing")
         }
         try demand(
             name.kind == .semaphore || seat.holders.allSatisfy { $0.mode == .read }
@@ -177,14 +180,14 @@ final class HoldersByTheRules: CoordinationInvariant {
         let (holders, waiters) = (seat.holders.map(\.owner), seat.waiters.map(\.owner))
         try demand(
             Set(holders) == Set(expected.holders.map(\.owner)) && holders.count == expected.holders.count,
-            "after entry \(index) \(name) is held by \(holders); by the rules by "
+            "after entry \(index) \(name) is held by \(holders); expected "
                 + "\(expected.holders.map(\.owner))")
         try demand(
             waiters == expected.queue.map(\.owner),
-            "after entry \(index) \(waiters) wait for \(name); by the rules \(expected.queue.map(\.owner))")
+            "after entry \(index) \(waiters) wait for \(name); expected \(expected.queue.map(\.owner))")
         try demand(
             (seat.state.delay == nil) == (expected.delay == nil) && seat.state.permits == expected.permits,
-            "after entry \(index) there is \(seat.state); by the rules \(expected)")
+            "after entry \(index) the store has \(seat.state); expected \(expected)")
         expected.delay = seat.state.delay
         for waiter in seat.waiters {
             if let place = expected.waiters.firstIndex(where: { $0.owner == waiter.owner }) {
@@ -197,7 +200,7 @@ final class HoldersByTheRules: CoordinationInvariant {
             }
             try demand(
                 grant.token > lastToken,
-                "entry \(index) gives token \(grant.token) of \(name) after \(lastToken)")
+                "entry \(index) issues token \(grant.token) for \(name) after \(lastToken)")
             lastToken = grant.token
             expected.holders[place].token = grant.token
             if expected.holders[place].lease == nil {
@@ -207,7 +210,7 @@ final class HoldersByTheRules: CoordinationInvariant {
             }
             try demand(
                 expected.holders[place].lease == grant.lease.id,
-                "entry \(index) gives \(name) under \(grant.lease.id)")
+                "entry \(index) grants \(name) under the wrong lease, \(grant.lease.id)")
         }
         model.seats[name] = expected
     }

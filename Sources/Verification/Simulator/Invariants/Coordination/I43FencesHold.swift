@@ -3,22 +3,19 @@ import NodeCore
 import Primitives
 import Store
 
-/// A command behind fences is carried out if all their tokens are held where it stands in the log, among the
-/// grants and ends of holds, and otherwise changes nothing. So no write that carries an older token takes
-/// effect once the thing was given to somebody else, however long it was on its way; and no write of who
-/// holds it is refused. Who holds what by then is what ``HoldersByTheRules`` demands after every entry. Bug
-/// LK5.
+/// A fenced command is applied if all its tokens are held at its position in the log, and otherwise changes
+/// nothing. So a delayed write with an old token never takes effect after the lock has changed hands, and the
+/// current holder's writes are never rejected. ``LocksMatchModel`` checks the holders themselves.
 final class FencesHold: Invariant {
     static let name = "I43"
     static let promise =
-        "What is fenced is carried out if, and only if, all its tokens are current when it is applied."
+        "A fenced command is applied if and only if all its tokens are current at that point in the log."
     let facts: FactKinds = [.grown, .returned]
 
     private typealias Tokens = [SeatName: [UInt64]]
-    /// The tokens that are held after an entry, each time that they change, and the first entry after which
-    /// they are.
+    /// Each change to the set of held tokens, with the index of the entry that made it.
     private var held: [(index: LogIndex, tokens: Tokens)] = []
-    /// The newest token of each thing that one holder has alone.
+    /// The newest token of each exclusively held lock.
     private var alone: [SeatName: UInt64] = [:]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -37,7 +34,7 @@ final class FencesHold: Invariant {
         }
     }
 
-    /// Takes in the next entry about leases, locks and the like.
+    /// Checks the next coordination entry.
     func judge(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, before: Fingerprint?, _ index: LogIndex
     ) throws(Violation) {
@@ -58,32 +55,35 @@ final class FencesHold: Invariant {
     ) throws(Violation) {
         let tokens = held.last?.tokens ?? [:]
         if case .refused(.fenceStale(let fence, let current))? = applied.outcome {
-            try demand(fences.contains(fence), "entry \(index) is refused by \(fence), which it has not")
+            try demand(
+                fences.contains(fence),
+                "entry \(index) is rejected because of \(fence), which it does not carry")
             try demand(
                 !Self.isHeld(fence, tokens),
-                "entry \(index) is refused by \(fence), which is held with that token")
+                "entry \(index) is rejected because of \(fence), which is current")
             try demand(
                 current == tokens[fence.seat]?.min(),
-                "entry \(index) is refused since \(current.map { "\($0)" } ?? "nobody") holds "
-                    + "\(fence.seat), which \(tokens[fence.seat] ?? []) do")
+                "entry \(index) is rejected with \(current.map { "\($0)" } ?? "nobody") as the holder "
+                    + "of \(fence.seat), but the holders are \(tokens[fence.seat] ?? [])")
             return try demand(
                 before.map { $0.revision == applied.state.revision && $0.count == applied.state.count }
                     ?? true,
-                "entry \(index) is refused by its fence and changes keys")
+                "entry \(index) is rejected by its fence but changes keys")
         }
         guard applied.ownOutcome != nil else { return }
         for fence in fences {
             try demand(
                 Self.isHeld(fence, tokens),
-                "entry \(index) is carried out behind \(fence), which is held with "
+                "entry \(index) is applied with \(fence), but the held tokens are "
                     + "\(tokens[fence.seat] ?? [])")
             try demand(
                 alone[fence.seat].map { fence.token >= $0 } ?? true,
-                "entry \(index) is carried out behind \(fence), which was given to another since")
+                "entry \(index) is applied with \(fence), but a newer token has been issued")
         }
     }
 
-    /// What a client was told of a fenced request, whatever has become of the fence on its way to the log.
+    /// Checks the client's response to a fenced request, which also detects a fence dropped on the way to the
+    /// log.
     private func judge(
         _ operation: OperationRecord, _ fences: [Fence], _ index: LogIndex
     ) throws(Violation) {
@@ -92,8 +92,8 @@ final class FencesHold: Invariant {
         for fence in fences {
             try demand(
                 Self.isHeld(fence, tokens),
-                "operation \(operation.number) was carried out at \(index) behind \(fence), which was held "
-                    + "with \(tokens[fence.seat] ?? []) then")
+                "operation \(operation.number) was applied at \(index) with \(fence), but the held "
+                    + "tokens were \(tokens[fence.seat] ?? [])")
         }
     }
 
@@ -103,7 +103,7 @@ final class FencesHold: Invariant {
 }
 
 extension Outcome {
-    /// Whether it says that its own command did something.
+    /// Whether the command itself was applied, rather than rejected or replayed.
     fileprivate var hasBeenCarriedOut: Bool {
         switch self {
         case .refused, .replayed: false

@@ -3,33 +3,33 @@ import NodeCore
 import Primitives
 import Store
 
-/// Queues hand out each message to one receiver at a time, the oldest first, until it is acknowledged, and
-/// lose none. When a message comes back by itself is the affair of I37.
+/// Queues deliver each message to one receiver at a time, oldest first, until it is acknowledged, and lose
+/// none. I37 checks the timing of redelivery.
 final class MessagesAreKept: CoordinationInvariant {
     static let name = "I47"
     static let promise =
-        "No message is lost, handed out after it was acknowledged, out of turn, or more often than its queue "
-        + "allows; only its last receiver can acknowledge it."
+        "No message is lost or delivered after its acknowledgement, out of order, or more often than "
+        + "its queue allows; only its last receiver can acknowledge it."
 
     private struct Message {
         var queue: String
         var body: [UInt8]
         var attempts: UInt32 = 0
-        /// What entitles its last receiver to it.
+        /// The receipt of the last delivery.
         var receipt: Receipt?
         var request = RequestID.none
-        /// Whether its receiver may have been taken to have never seen it.
+        /// Whether the last delivery was abandoned and may not count as an attempt.
         var mayBeUncounted = false
         var isDelayed: Bool
-        /// When it was handed out last.
+        /// The index of the last delivery.
         var handedOut = LogIndex.zero
     }
 
-    /// Those that were neither acknowledged nor dropped, by their ids.
+    /// The messages that were neither acknowledged nor dropped, by id.
     private var messages: [UInt64: Message] = [:]
     private var acknowledged: Set<UInt64> = []
     private var lastReceipt: UInt64 = 0
-    /// When each queue was given other settings last.
+    /// The index of each queue's last configuration change.
     private var configured: [String: LogIndex] = [:]
 
     func judge(
@@ -84,7 +84,8 @@ final class MessagesAreKept: CoordinationInvariant {
 
     private func demand(_ receipt: Receipt, isThatOf id: MessageID, _ index: LogIndex) throws(Violation) {
         try demand(
-            messages[id.number]?.receipt == receipt, "entry \(index) takes \(receipt) of \(id) for valid")
+            messages[id.number]?.receipt == receipt,
+            "entry \(index) accepts the invalid receipt \(receipt) for \(id)")
     }
 
     private func receive(
@@ -94,39 +95,42 @@ final class MessagesAreKept: CoordinationInvariant {
         let id = received.id.number
         guard var message = messages[id], let receipt = received.receipt else {
             throw violation(
-                "entry \(index) hands out message \(received.id), which "
-                    + (acknowledged.contains(id) ? "was acknowledged" : "nobody enqueued"))
+                "entry \(index) delivers message \(received.id), which "
+                    + (acknowledged.contains(id) ? "was acknowledged" : "was never enqueued"))
         }
         try demand(
-            received.body == message.body, "entry \(index) hands out \(received.id) with another content")
+            received.body == message.body, "entry \(index) delivers \(received.id) with a different body")
         try demand(
             receipt.number > lastReceipt,
-            "entry \(index) gives receipt \(receipt.number) after \(lastReceipt)")
+            "entry \(index) issues receipt \(receipt.number) after \(lastReceipt)")
         lastReceipt = receipt.number
         if received.source != nil, message.queue != queue {
-            // It has died, and its attempts are counted anew.
+            // The message moved to a dead-letter queue, which resets its attempt count.
             try demand(
                 received.source == message.queue && message.attempts > 0,
-                "entry \(index) hands out \(received.id) as dead, which was in \(message.queue)")
+                "entry \(index) delivers \(received.id) as a dead letter, but it was in \(message.queue)")
             (message.queue, message.attempts, message.handedOut) = (queue, 0, .zero)
         }
         try demand(
             message.queue == queue,
-            "entry \(index) hands out \(received.id) of \(message.queue) from \(queue)")
+            "entry \(index) delivers \(received.id) of \(message.queue) from \(queue)")
         try demand(
             received.attempt == message.attempts + 1
                 || (message.mayBeUncounted && received.attempt == message.attempts),
-            "entry \(index) hands out \(received.id), tried \(message.attempts) times, as \(received.attempt)"
+            """
+            entry \(index) delivers \(received.id) as attempt \(received.attempt) after \(message.attempts) \
+            attempts
+            """
         )
         try demand(
             limit == 0 || received.attempt <= limit || message.mayBeUncounted
                 || message.handedOut < configured[queue] ?? .zero,
-            "entry \(index) hands out \(received.id) for attempt \(received.attempt) of \(limit)")
+            "entry \(index) delivers \(received.id) for attempt \(received.attempt) of \(limit)")
         if message.attempts == 0, !message.isDelayed, received.source == nil {
             let older = messages.contains {
                 $0.key < id && $0.value.queue == queue && $0.value.attempts == 0 && !$0.value.isDelayed
             }
-            try demand(!older, "entry \(index) hands out \(received.id) before an older message")
+            try demand(!older, "entry \(index) delivers \(received.id) before an older message")
         }
         message.attempts = received.attempt
         (message.receipt, message.request, message.handedOut) = (receipt, request, index)

@@ -3,13 +3,13 @@ import NodeCore
 import Primitives
 import Store
 
-/// A request with an idempotency key is carried out once, however often it is sent and by whichever nodes;
-/// whoever sends it again is told the same, or waits with the first one and is told how that ended; another
-/// request under the same key is refused. Bugs C1 to C3.
+/// A request with an idempotency key is applied once, however often and through whichever nodes it is
+/// retried. A retry gets the same response, or waits with the original and gets its result. A different
+/// request with the same key is rejected.
 final class OnceMeansOnce: Invariant {
     static let name = "I48"
     static let promise =
-        "What has an idempotency key is carried out at most once, and every answer to it is the same."
+        "A request with an idempotency key is applied at most once, and every response to it is the same."
     let facts: FactKinds = [.grown]
 
     private struct Known {
@@ -19,7 +19,7 @@ final class OnceMeansOnce: Invariant {
         var outcome: Outcome
     }
     private var known: [String: Known] = [:]
-    /// The keys of requests that wait in the state.
+    /// The idempotency keys of requests that are still waiting.
     private var waiting: [RequestID: String] = [:]
     private var cancelledKeys: Set<String> = []
     private var cancelled: Set<RequestID> = []
@@ -44,7 +44,7 @@ final class OnceMeansOnce: Invariant {
         }
     }
 
-    /// Whatever waited and has come to its end is told so from then on.
+    /// Records the final outcomes of waiting requests, which later retries must receive.
     func settle(_ news: [Coordination.News]) {
         guard !waiting.isEmpty else { return }
         for case .settled(let request, let outcome) in news {
@@ -58,35 +58,36 @@ final class OnceMeansOnce: Invariant {
         _ index: LogIndex
     ) throws(Violation) {
         if outcome == .refused(.cancelled) {
-            // Who cancelled one request may have asked for the same by another one, and that is not
-            // cancelled.
+            // Cancelling a request by id does not cancel other requests with the same key.
             return try demand(
                 cancelled.contains(applied.request) || cancelledKeys.contains(once.key),
-                "entry \(index) under key \(once.key) is refused as cancelled, which nobody did")
+                "entry \(index) with key \(once.key) is rejected as cancelled, but was never cancelled")
         }
         if let first = known[once.key] {
-            let what = "entry \(index) under key \(once.key), which entry \(first.index) had,"
+            let what = "entry \(index) with key \(once.key), first used by entry \(first.index),"
             try demand(
                 applied.state.revision == before.revision && applied.state.count == before.count,
                 "\(what) changes keys")
             if once.fingerprint != first.fingerprint {
                 return try demand(
-                    outcome == .refused(.keyReused), "\(what) asks for something else: \(outcome)")
+                    outcome == .refused(.keyReused),
+                    "\(what) is a different request but resulted in \(outcome)")
             }
             guard case .replayed(let told, let original) = outcome else {
-                throw violation("\(what) is answered with \(outcome)")
+                throw violation("\(what) resulted in \(outcome) instead of a replay")
             }
             try demand(
                 told == first.outcome && original == first.request,
-                "\(what) is answered with \(told) of \(original), the first one came to \(first.outcome)")
+                "\(what) replays \(told) of \(original), but the first outcome was \(first.outcome)")
             return
         }
         if outcome.hasComeToNothing { return }
         switch outcome {
         case .replayed(_, let original):
             throw violation(
-                "entry \(index) under key \(once.key) is answered like \(original), which is none")
-        case .refused(.keyReused): throw violation("entry \(index) finds key \(once.key) used")
+                "entry \(index) with the unused key \(once.key) is treated as a replay of \(original)")
+        case .refused(.keyReused):
+            throw violation("entry \(index) rejects the unused key \(once.key) as reused")
         default:
             known[once.key] = Known(
                 index: index, request: applied.request, fingerprint: once.fingerprint, outcome: outcome)
@@ -95,11 +96,12 @@ final class OnceMeansOnce: Invariant {
     }
 }
 
-/// Who cancels a request is told what became of it, or that it never will be carried out; and then it never
-/// is.
+/// Cancelling a request returns either its outcome or a guarantee that it will never be applied, and that
+/// guarantee holds.
 final class CancelledIsNeverDone: Invariant {
     static let name = "I49"
-    static let promise = "A request that was cancelled in time is never carried out, before or after."
+    static let promise =
+        "A successfully cancelled request is never applied, before or after the cancellation."
     let facts: FactKinds = [.grown]
     private var keys: [String: LogIndex] = [:]
     private var requests: [RequestID: LogIndex] = [:]
@@ -121,7 +123,7 @@ final class CancelledIsNeverDone: Invariant {
         if let at = requests[applied.request] ?? command?.once.flatMap({ keys[$0.key] }) {
             return try demand(
                 applied.outcome == .refused(.cancelled),
-                "request \(applied.request) was cancelled at \(at) and does at \(index): "
+                "request \(applied.request) was cancelled at \(at) but was applied at \(index): "
                     + "\(applied.outcome.map { "\($0)" } ?? "")")
         }
         if let once = command?.once, applied.isFirst,
@@ -138,7 +140,7 @@ final class CancelledIsNeverDone: Invariant {
                 let outcome = chronicle.store.applied(at: done)?.outcome,
                 outcome != .refused(.cancelled), outcome != .refused(.malformedCommand)
             {
-                throw violation("request \(id) is cancelled at \(index) and was carried out at \(done)")
+                throw violation("request \(id) is cancelled at \(index) but was applied at \(done)")
             }
             requests[id] = index
         case (.key(let key, _), .never):
@@ -148,18 +150,19 @@ final class CancelledIsNeverDone: Invariant {
             keys[key] = index
         case (.id(let id), .known(let record)):
             try demand(
-                chronicle.requests[id] == record.index, "request \(id) is said to stand at \(record.index)")
+                chronicle.requests[id] == record.index,
+                "request \(id) is wrongly reported at index \(record.index)")
         case (.key(let key, _), .known(let record)):
-            try demand(keysDone[key] == record.index, "key \(key) is said to stand at \(record.index)")
+            try demand(
+                keysDone[key] == record.index, "key \(key) is wrongly reported at index \(record.index)")
         case (_, .expired), (_, .unknown):
-            throw violation("entry \(index) leaves \(name) as it was: \(state)")
+            throw violation("entry \(index) fails to cancel \(name): \(state)")
         }
     }
 }
 
 extension Outcome {
-    /// Whether nothing was there to be received or done, so that the same may be asked for again under its
-    /// key.
+    /// Whether there was nothing to receive or claim, so that the request may be retried with the same key.
     fileprivate var hasComeToNothing: Bool {
         switch self {
         case .coordinated(.done(let result)): result.value.isEmpty

@@ -3,10 +3,9 @@ import NodeCore
 import Primitives
 import Store
 
-/// After every committed entry barriers, their parties, and what was told of them are those that the rules
-/// make of the entries (``BarrierModel``): a generation is released when its last party arrives, and never
-/// before; who arrives twice counts once; all who wait are told at once, in their order of arrival; the end
-/// of a party's lease breaks the generation for all of it. Bugs LK12.
+/// After every committed entry, barriers, their parties and their responses match ``BarrierModel``. A
+/// generation is released exactly when its last party arrives. A repeated arrival counts once. All waiters
+/// are notified together, in arrival order. When a party's lease ends, the generation breaks for all parties.
 final class BarriersByTheRules: CoordinationInvariant {
     static let name = "I50"
     static let promise =
@@ -34,7 +33,7 @@ final class BarriersByTheRules: CoordinationInvariant {
         }
         try demand(
             news == model.ended,
-            "entry \(index) ends the waits \(news); by the rules \(model.ended)")
+            "entry \(index) ends the waits \(news); expected \(model.ended)")
         try compare(ghost, index)
     }
 
@@ -46,13 +45,13 @@ final class BarriersByTheRules: CoordinationInvariant {
             guard let fate = model.follow(action.value, applied.request, leases) else { return }
             try demand(
                 BarrierModel.Fate(outcome) == fate,
-                "entry \(index), \(action), ends with \(outcome); by the rules \(fate)")
+                "entry \(index), \(action), resulted in \(outcome); expected \(fate)")
         case .coordinate(.abandon(let request)): model.abandon(request)
         default: break
         }
     }
 
-    /// Waits are over, and barriers that were not used. When is the affair of another promise.
+    /// Applies wait timeouts and the expiry of unused barriers. Another invariant checks their timing.
     private func fire(
         _ news: inout [RequestID: BarrierModel.Fate], _ ghost: CoordinationGhost, _ index: LogIndex
     ) throws(Violation) {
@@ -75,7 +74,7 @@ final class BarriersByTheRules: CoordinationInvariant {
     private func compare(_ ghost: CoordinationGhost, _ index: LogIndex) throws(Violation) {
         try demand(
             Set(ghost.barriers.map(\.state.name)) == Set(model.barriers.keys),
-            "after entry \(index) there are \(ghost.barriers.map(\.state.name)); by the rules "
+            "after entry \(index) the store has \(ghost.barriers.map(\.state.name)); expected "
                 + "\(model.barriers.keys.sorted())")
         for barrier in ghost.barriers {
             guard let expected = model.barriers[barrier.state.name] else { continue }
@@ -87,7 +86,7 @@ final class BarriersByTheRules: CoordinationInvariant {
                     && state.broken == expected.broken && state.terms == expected.terms
                     && here.elementsEqual(expected.here, by: Self.isSame)
                     && barrier.gone.elementsEqual(expected.gone, by: Self.isSame),
-                "after entry \(index) there is \(barrier); by the rules \(expected)")
+                "after entry \(index) the store has \(barrier); expected \(expected)")
         }
     }
 

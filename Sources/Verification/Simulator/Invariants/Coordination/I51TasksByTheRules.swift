@@ -3,20 +3,19 @@ import NodeCore
 import Primitives
 import Store
 
-/// After every committed entry tasks, their claims and the workers are those that the rules make of the
-/// entries (``TaskModel``). So a task that was finished is never handed out again; one claim of it is current
-/// at most, and only its token finishes, prolongs or gives back; one that has run out can do nothing of that;
-/// and no task is handed out before all that it comes after are completed. Bugs Q1 to Q3.
+/// After every committed entry, tasks, claims and workers match ``TaskModel``. A finished task is never
+/// assigned again. A task has at most one current claim, and only its token can finish, extend or release the
+/// task. No task is assigned before all its dependencies have completed.
 final class TasksByTheRules: CoordinationInvariant {
     static let name = "I51"
     static let promise =
-        "A task has one worker at a time, whose present claim alone can finish it; it is handed out in its "
-        + "turn, after those that it comes after, and never again once it is finished."
+        "A task has one worker at a time and only its current claim can finish it; it is assigned in "
+        + "order, after its dependencies, and never again once finished."
     private var model = TaskModel()
     private var leases: Set<String> = []
     /// The last task of each schedule.
     private var lastOf: [String: TaskID] = [:]
-    /// The greatest number that was given to a task or a claim.
+    /// The highest number assigned to a task or a claim.
     private var lastNumber: UInt64 = 0
 
     func judge(
@@ -43,7 +42,7 @@ final class TasksByTheRules: CoordinationInvariant {
         if let work = ghost.work { try compare(work, index) }
     }
 
-    /// Tasks that are ready keep their order, and none is from the future any more.
+    /// Checks that a time rewind keeps ready tasks in order and leaves none due in the future.
     private func turnBack(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
         var last = (was: Int64.min, is: Int64.min)
         let ready = model.tasks.indices.filter { model.tasks[$0].state == .ready }
@@ -53,13 +52,17 @@ final class TasksByTheRules: CoordinationInvariant {
             try demand(
                 now <= was && (now <= work.time.milliseconds || now == was)
                     && (last.was == was) == (last.is == now) || now >= last.is,
-                "entry \(index) turns time back to \(work.time.milliseconds) ms, and \(task) from \(was) ms")
+                """
+                entry \(index) rewinds time to \(work.time.milliseconds) ms and wrongly moves \(task) from \
+                \(was) ms
+                """
+            )
             model.tasks[place].due = now
             last = (was, now)
         }
     }
 
-    // MARK: The entry, by the rules
+    // MARK: Applying the entry to the model
 
     private func follow(
         _ action: any Action, _ request: RequestID, _ outcome: Outcome, _ time: WallTime, _ index: LogIndex
@@ -84,7 +87,7 @@ final class TasksByTheRules: CoordinationInvariant {
         case let delete as DeleteSchedule:
             lastOf[delete.name] = nil
             return
-        // A schedule does nothing before its time; simulated clients send no lists.
+        // A schedule has no effect until it fires, and simulated clients do not add tasks in bulk.
         default: return
         }
         try demand(
@@ -96,11 +99,11 @@ final class TasksByTheRules: CoordinationInvariant {
         _ index: LogIndex
     ) throws(Violation) {
         guard case .coordinated(.task(.claimed(let claimed))) = outcome else {
-            throw violation("entry \(index) asks for tasks and ends with \(outcome)")
+            throw violation("entry \(index) claims tasks but resulted in \(outcome)")
         }
         try demand(
             claimed.map(\.id) == places.map { model.tasks[$0].id },
-            "entry \(index) hands out \(claimed.map(\.id)) to \(worker); by the rules "
+            "entry \(index) assigns \(claimed.map(\.id)) to \(worker); expected "
                 + "\(places.map { model.tasks[$0].id })")
         for (place, told) in zip(places, claimed) {
             try note(told.token, index)
@@ -110,7 +113,7 @@ final class TasksByTheRules: CoordinationInvariant {
                 told.attempt == task.attempts && told.payload == task.new.payload
                     && told.timeout == task.new.timeout
                     && told.deadline.milliseconds == time.milliseconds + task.new.timeout,
-                "entry \(index) hands out \(told); by the rules \(task)")
+                "entry \(index) assigns \(told); expected \(task)")
         }
     }
 
@@ -123,12 +126,12 @@ final class TasksByTheRules: CoordinationInvariant {
         let known = model.workers[name]
         try demand(
             isNew == (known == nil) && (known == nil || known?.lease == worker.lease),
-            "entry \(index) registers \(worker), \(isNew ? "new" : "known"); by the rules "
+            "entry \(index) registers \(worker), \(isNew ? "new" : "known"); expected "
                 + "\(known.map { "\($0)" } ?? "new")")
         model.workers[name] = TaskModel.Member(lease: worker.lease, capacity: capacity, labels: labels)
     }
 
-    /// Schedules have added their tasks, each one at most.
+    /// Adds the tasks that schedules created, at most one each.
     private func addScheduled(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
         let added = work.schedules.compactMap { schedule in
             schedule.last.map { (schedule, id: $0.task) }
@@ -145,22 +148,22 @@ final class TasksByTheRules: CoordinationInvariant {
         }
     }
 
-    /// A number was given to a new task, or to a claim.
+    /// Checks that the number of a new task or claim is higher than all earlier ones.
     private func note(_ number: UInt64, _ index: LogIndex) throws(Violation) {
-        try demand(number > lastNumber, "entry \(index) gives \(number) after \(lastNumber)")
+        try demand(number > lastNumber, "entry \(index) issues number \(number) after \(lastNumber)")
         lastNumber = number
     }
 
-    // MARK: What the store has made of it
+    // MARK: Comparing with the store
 
     private func compare(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
         try demand(
             work.tasks.map(\.id) == model.tasks.map(\.id),
-            "after entry \(index) there are \(work.tasks.map(\.id)); by the rules \(model.tasks.map(\.id))")
+            "after entry \(index) the store has \(work.tasks.map(\.id)); expected \(model.tasks.map(\.id))")
         for (place, task) in work.tasks.enumerated() {
             try demand(
                 isSame(task, model.tasks[place]),
-                "after entry \(index) there is \(task); by the rules \(model.tasks[place])")
+                "after entry \(index) the store has \(task); expected \(model.tasks[place])")
             switch task.standing {
             case .waiting(let timer, _): model.tasks[place].timer = timer
             case .claimed(let claim): model.tasks[place].timer = claim.timer
@@ -176,7 +179,7 @@ final class TasksByTheRules: CoordinationInvariant {
         }
         try demand(
             Dictionary(uniqueKeysWithValues: workers) == model.workers,
-            "after entry \(index) there are \(work.workers); by the rules \(model.workers)")
+            "after entry \(index) the store has \(work.workers); expected \(model.workers)")
     }
 
     private func isSame(_ task: TaskRecord, _ expected: TaskModel.Item) -> Bool {
@@ -187,7 +190,7 @@ final class TasksByTheRules: CoordinationInvariant {
         case .waiting(let timer, let blockers):
             return (timer != 0) == expected.isHeldBack && Int(blockers) == expected.blockers.count
         case .claimed(let claim): return claim.token == expected.token && claim.worker == expected.worker
-        // If several were not completed, any of them may be named.
+        // If several dependencies failed, the store may name any of them.
         case .failed(.dependency(let other)):
             guard case .dependency? = expected.failure, task.after.contains(other) else { return false }
             return model.tasks.contains {

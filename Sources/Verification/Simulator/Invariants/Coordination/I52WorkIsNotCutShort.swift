@@ -3,38 +3,35 @@ import NodeCore
 import Primitives
 import Store
 
-/// No claim of a task or of a part of a job is over before its timeout has passed in true time since it was
-/// given or its holder last showed a sign of life; no task is handed out before its delay, or the pause after
-/// a failed attempt, is over; no member of a group is put out before its time to live is over, or the time
-/// that it has to give partitions up; no logged message goes before its time, whatever becomes of wall clocks
-/// (``Lasting``). That a claim may end with the lease of its worker, and when that may be, is the affair of
-/// I37. Bugs Q1, Q3.
+/// Work never expires early in true time (``TimedSpan``), whatever happens to wall clocks. This covers claims
+/// on tasks and job parts since their last heartbeat, task delays and retry backoff, a group member's TTL and
+/// revocation time, and the TTL of logged messages. I37 covers claims that end with their worker's lease.
 final class WorkIsNotCutShort: LastingInvariant {
     static let name = "I52"
     static let promise =
-        "No claim or delay of work, no membership of a group and no logged message ends before its time, by "
-        + "any clock that is at most 5 % fast."
+        "No claim, task delay, group membership or logged message expires early, given clocks that run "
+        + "at most 5 % fast."
 
     private struct Claim {
         var time: Lasting
-        /// That of its worker, if it was registered.
+        /// The worker's lease, if the worker is registered.
         var lease: String?
     }
 
     private struct Member {
         var time: Lasting
-        /// Since when it has something to give up.
+        /// The time allowed for releasing revoked partitions, if there are any.
         var revocation: Lasting?
     }
 
-    /// By their tokens.
+    /// Task claims by token.
     private var claims: [UInt64: Claim] = [:]
-    /// Those of parts, likewise.
+    /// Claims on job parts by token.
     private var parts: [UInt64: Lasting] = [:]
-    /// By their names.
+    /// Keyed by worker name.
     private var members: [String: Member] = [:]
     private var delays: [TaskID: Lasting] = [:]
-    /// By their numbers.
+    /// Keyed by message number.
     private var messages: [UInt64: Lasting] = [:]
 
     func look(
@@ -75,7 +72,7 @@ final class WorkIsNotCutShort: LastingInvariant {
         case (let claim as ClaimTasks, .claimed(let tasks)):
             let lease = work?.workers.first { $0.name == claim.worker }?.lease
             for task in tasks {
-                // Who was down while a delay ran goes by the clock.
+                // A node that was down during the delay falls back to wall-clock time.
                 let due = work?.tasks.first { $0.id == task.id }?.due
                 if let delay = delays.removeValue(forKey: task.id), let work, due ?? work.time > work.time {
                     try demand(delay, is: now, "the delay of \(task.id)")
@@ -110,7 +107,7 @@ final class WorkIsNotCutShort: LastingInvariant {
         }
     }
 
-    /// Looks what became of parts and members.
+    /// Checks the state transitions of job parts and group members.
     private func look(
         _ news: [Coordination.News], _ isFiring: Bool, _ now: Moment
     ) throws(Violation) {
@@ -134,7 +131,7 @@ final class WorkIsNotCutShort: LastingInvariant {
         }
     }
 
-    /// Looks which claims have ended. But for a firing, somebody has ended them.
+    /// Checks the claims that ended. Unless the entry is a timer firing, a client ended them.
     private func compare(
         _ work: WorkGhost, _ leases: Set<String>, _ isFiring: Bool, _ now: Moment
     ) throws(Violation) {

@@ -3,15 +3,13 @@ import NodeCore
 import Primitives
 import Store
 
-/// After every committed entry each inbox holds the logged messages that were sent to it, in the order of the
-/// log, but for those that were taken out of it or whose own timer has run out. So none is lost or there
-/// twice, and of any two messages the same one comes first in all inboxes. That no timer runs out early is
-/// the affair of I52. Bug Q3.
+/// After every committed entry, each inbox holds the logged messages sent to it, in log order, except those
+/// that were taken or have expired. So no message is lost or duplicated, and all inboxes agree on the order.
+/// I52 checks that messages do not expire early.
 final class MessagesInOneOrder: CoordinationInvariant {
     static let name = "I53"
     static let promise =
-        "Logged messages are in every inbox in the order of the log, each once, until they are taken or "
-        + "their time is over."
+        "Every inbox holds each logged message once, in log order, until it is taken or expires."
 
     private struct Kept: Equatable {
         var number: UInt64
@@ -19,12 +17,12 @@ final class MessagesInOneOrder: CoordinationInvariant {
         var sender: String
         var channel: String
         var body: [UInt8]
-        /// Ends it; zero before the store has told it.
+        /// The expiry timer, or zero until the store reports its number.
         var timer: UInt64 = 0
     }
 
     private var inboxes: [String: [Kept]] = [:]
-    /// The leases of participants, by their names.
+    /// The lease of each participant, by name.
     private var participants: [String: String] = [:]
     private var leases: Set<String> = []
     private var lastNumber: UInt64 = 0
@@ -77,7 +75,7 @@ final class MessagesInOneOrder: CoordinationInvariant {
             let count = before - (inboxes[name]?.count ?? 0)
             try demand(
                 outcome == .coordinated(.participant(.taken(count))),
-                "entry \(index) takes \(numbers) out of \(name): \(outcome); by the rules \(count)")
+                "entry \(index) takes \(numbers) from \(name): \(outcome); expected \(count)")
         default: break
         }
     }
@@ -90,7 +88,7 @@ final class MessagesInOneOrder: CoordinationInvariant {
             let refusal = ParticipantRefusal.notFound(letter.to[0].inbox)
             return try demand(
                 outcome == .refused(.coordination(.participant(refusal))),
-                "entry \(index) sends to nobody who is known, and ends with \(outcome)")
+                "entry \(index) has no known recipient but resulted in \(outcome)")
         }
         guard case .coordinated(.participant(.sent(let deliveries))) = outcome,
             deliveries.count == letter.to.count
@@ -99,12 +97,13 @@ final class MessagesInOneOrder: CoordinationInvariant {
             guard case .kept(let number) = deliveries[place] else {
                 try demand(
                     !isKnown[place] && deliveries[place] == .unknown,
-                    "entry \(index) tells of \(recipient): \(deliveries[place])")
+                    "entry \(index) reports the wrong delivery for \(recipient): \(deliveries[place])")
                 continue
             }
-            try demand(isKnown[place], "entry \(index) keeps a message for \(recipient), who is not known")
             try demand(
-                number > lastNumber, "entry \(index) gives a message number \(number) after \(lastNumber)")
+                isKnown[place], "entry \(index) stores a message for the unknown recipient \(recipient)")
+            try demand(
+                number > lastNumber, "entry \(index) issues message number \(number) after \(lastNumber)")
             lastNumber = number
             inboxes[recipient.inbox, default: []].append(
                 Kept(
@@ -128,13 +127,13 @@ final class MessagesInOneOrder: CoordinationInvariant {
             }
             try demand(
                 isSame,
-                "after entry \(index) inbox \(name) holds \(messages.map(\.number)); by the rules "
+                "after entry \(index) inbox \(name) holds \(messages.map(\.number)); expected "
                     + "\(expected.map(\.number))")
             inboxes[name] = messages
         }
         let names = found.participants.map(\.name)
         try demand(
             Set(names) == Set(participants.keys),
-            "after entry \(index) participants are \(names); by the rules \(participants.keys.sorted())")
+            "after entry \(index) participants are \(names); expected \(participants.keys.sorted())")
     }
 }

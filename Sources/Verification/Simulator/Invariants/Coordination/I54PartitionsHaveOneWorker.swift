@@ -1,28 +1,28 @@
 import Primitives
 import Store
 
-/// No two clients work on one partition at a time, if each does as the rules for members say (``Store``,
-/// "Groups"): it works on what it was told to own; it stops what it was not told again before it acknowledges
-/// that; and it stops everything when its time to live is over since it asked what was answered last, or the
-/// group's revocation time since it asked what was last acknowledged, by a clock that may be slow by a
-/// twentieth of the leader's. It looks at what clients were told and when, and at nothing that a node holds.
+/// No two clients work on the same partition at once, provided that they follow the group protocol
+/// (``Store``, "Groups"). A member works only on its assigned partitions, and stops revoked ones before it
+/// acknowledges the assignment. It stops everything once its TTL has passed since its last successful
+/// request, or the revocation time since its last acknowledgement, on a clock up to 5% slower than the
+/// leader's. The check uses only client responses and their times, not node state.
 final class PartitionsHaveOneWorker: Invariant {
     static let name = "I54"
     static let promise =
-        "A partition of a group has one worker at a time, if members stop as soon as they have to."
+        "A partition of a group has one worker at a time, provided that members stop on time."
     let facts: FactKinds = [.invoked, .returned]
 
-    /// A member as it sees itself.
+    /// A member's view of its own state.
     private struct Member {
-        /// What it was told last.
+        /// The last assignment that the member received.
         var generation: UInt64 = 0
         var told: Set<Int> = []
-        /// What it works on as long as it may.
+        /// The partitions that the member is working on.
         var works: Set<Int> = []
-        /// When it asked for what was answered last, and how long it lives without an answer.
+        /// When the member sent its last successful request, and its TTL.
         var heard = Instant.zero
         var timeToLive: Int64 = 0
-        /// When it began to say that it has nothing to give up any more; nil if it never did.
+        /// When the member sent its last acknowledgement, or nil if it never did.
         var acknowledged: Instant?
     }
 
@@ -43,7 +43,7 @@ final class PartitionsHaveOneWorker: Invariant {
         }
     }
 
-    /// Before a member says something it does it.
+    /// A member stops working before it sends the request that says so.
     private func begin(_ action: any Action) {
         switch action {
         case let put as PutGroup: revocationTime = put.revocationTime ?? revocationTime
@@ -65,7 +65,7 @@ final class PartitionsHaveOneWorker: Invariant {
         switch (action, outcome.given(GroupOutcome.self)) {
         case (let join as JoinGroup, .joined(let told, _, let isNew)?):
             var member = members[join.worker] ?? Member()
-            // Whoever was no member had nothing, and has nothing to give up.
+            // A new member has no partitions to release.
             if isNew { member.acknowledged = invoked }
             if isNew || now > end(of: member) { member.works = [] }
             member.generation = told.generation
@@ -81,7 +81,7 @@ final class PartitionsHaveOneWorker: Invariant {
         }
     }
 
-    /// Until when a member may go on unless it hears something.
+    /// Returns the time at which a member must stop unless it gets another response.
     private func end(of member: Member) -> Instant {
         guard let acknowledged = member.acknowledged else { return .zero }
         return min(
@@ -89,7 +89,7 @@ final class PartitionsHaveOneWorker: Invariant {
             acknowledged + Lasting.least(of: revocationTime))
     }
 
-    /// A member begins to work, or goes on.
+    /// Records that a member is working, and checks for overlap with the others.
     private func work(_ name: String, _ member: Member, _ now: Instant) throws(Violation) {
         members[name] = member
         guard now <= end(of: member) else { return }

@@ -3,17 +3,16 @@ import NodeCore
 import Primitives
 import Store
 
-/// After every committed entry jobs and their results are those that the rules make of the entries, written
-/// once more over lists that are searched. Which claims ended by themselves is taken from the store; that
-/// none does before its time is the affair of I52.
+/// After every committed entry, jobs and their results match a simple list-based model. The model copies
+/// claim timeouts from the store; I52 checks that none is early.
 final class JobsByTheRules: CoordinationInvariant {
     static let name = "I55"
     static let promise =
-        "A part of a job has two workers at most, its first result stays, and it is never handed out again; "
-        + "a job is completed when as many parts are done as have to be."
+        "A job part has at most two workers, keeps its first result, and is never assigned again once "
+        + "done; a job completes when enough parts are done."
 
     private struct Part {
-        /// The workers that have it, by the tokens of their claims.
+        /// The workers that hold the part, by claim token.
         var claims: [UInt64: String] = [:]
         var failures: UInt32 = 0
         var result: (token: UInt64, bytes: [UInt8])?
@@ -27,7 +26,7 @@ final class JobsByTheRules: CoordinationInvariant {
     }
 
     private var jobs: [JobID: Job] = [:]
-    /// The greatest number that was given to a job or a claim.
+    /// The highest number assigned to a job or a claim.
     private var lastNumber: UInt64 = 0
 
     func judge(
@@ -51,19 +50,19 @@ final class JobsByTheRules: CoordinationInvariant {
                 try demand(
                     outcome.isAsExpected(expected),
                     "entry \(index), \(action), ends with \(outcome); by the rules "
-                        + (expected.map { "\($0)" } ?? "it is carried out"))
+                        + (expected.map { "\($0)" } ?? "success"))
             }
         }
         if let work = ghost.jobs { try compare(work, index) }
     }
 
-    // MARK: The entry, by the rules
+    // MARK: Applying the entry to the model
 
     private func claim(
         _ claimed: ClaimedPart?, of id: JobID, by worker: String, _ index: LogIndex
     ) throws(Violation) {
         guard let job = jobs[id], job.state == "running" else {
-            throw violation("entry \(index) asks for a part of \(id), which does not run")
+            throw violation("entry \(index) claims a part of \(id), which is not running")
         }
         let isOpen = job.parts.contains { $0.result == nil && $0.claims.isEmpty }
         guard let claimed else {
@@ -71,16 +70,17 @@ final class JobsByTheRules: CoordinationInvariant {
         }
         try note(claimed.token, index)
         let part = job.parts[Int(claimed.part)]
-        try demand(part.result == nil, "entry \(index) hands out part \(claimed.part) of \(id), done")
+        try demand(
+            part.result == nil, "entry \(index) assigns part \(claimed.part) of \(id), which is already done")
         let isHelped = part.claims.count == 1 && !part.claims.values.contains(worker)
         try demand(
             claimed.isBackup ? !isOpen && isHelped : part.claims.isEmpty,
-            "entry \(index) gives \(worker) part \(claimed.part) of \(id), which \(part.claims) have"
+            "entry \(index) gives \(worker) part \(claimed.part) of \(id), which is claimed by \(part.claims)"
                 + (isOpen ? ", and another is open" : ""))
         jobs[id]?.parts[Int(claimed.part)].claims[claimed.token] = worker
     }
 
-    /// Carries out what is said of a job or a claim. Answers how it is refused; nil if it is not.
+    /// Applies a command to the model, and returns the expected rejection, if any.
     private func follow(_ action: any JobAction) -> JobRefusal? {
         if let action = action as? any ClaimedPartAction { return follow(claimed: action) }
         guard let id = (action as? ClaimPart)?.id ?? (action as? CancelJob)?.id else { return nil }
@@ -97,7 +97,7 @@ final class JobsByTheRules: CoordinationInvariant {
         guard let job = jobs[id] else { return .notFound(id) }
         let part = job.parts[Int(number)]
         if let result = part.result {
-            // Who has not heard the answer says it again.
+            // A worker that missed the response may retry.
             if action is CompletePart, result.token == token { return nil }
             return .partDone(id, part: number)
         }
@@ -117,7 +117,8 @@ final class JobsByTheRules: CoordinationInvariant {
         return nil
     }
 
-    /// A claim has ended without a result. The job fails if that was the last attempt, and nobody else tries.
+    /// Ends a claim without a result. The job fails if this was the last attempt and the part has no other
+    /// claim.
     private func endSeat(of id: JobID, _ number: UInt32, _ token: UInt64, hasFailed: Bool) {
         guard var job = jobs[id], job.state == "running" else { return }
         var part = job.parts[Int(number)]
@@ -130,38 +131,38 @@ final class JobsByTheRules: CoordinationInvariant {
         jobs[id] = job
     }
 
-    /// A number was given to a new job, or to a claim.
+    /// Checks that the number of a new job or claim is higher than all earlier ones.
     private func note(_ number: UInt64, _ index: LogIndex) throws(Violation) {
-        try demand(number > lastNumber, "entry \(index) gives \(number) after \(lastNumber)")
+        try demand(number > lastNumber, "entry \(index) issues number \(number) after \(lastNumber)")
         lastNumber = number
     }
 
-    // MARK: What the store has made of it
+    // MARK: Comparing with the store
 
     private func compare(_ ghost: JobGhost, _ index: LogIndex) throws(Violation) {
         try demand(
             ghost.jobs.map(\.id) == jobs.keys.sorted(),
-            "after entry \(index) there are \(ghost.jobs.map(\.id)); by the rules \(jobs.keys.sorted())")
+            "after entry \(index) the store has \(ghost.jobs.map(\.id)); expected \(jobs.keys.sorted())")
         for record in ghost.jobs {
             guard let job = jobs[record.id] else { continue }
             let claimed = job.parts.count { !$0.claims.isEmpty }
             let isSame =
                 record.standing.name == job.state && Int(record.done) == job.done
                 && (job.state != "running" || Int(record.claimed) == claimed)
-            try demand(isSame, "after entry \(index) there is \(record); by the rules \(job)")
+            try demand(isSame, "after entry \(index) the store has \(record); expected \(job)")
             for (number, part) in job.parts.enumerated() {
                 let result = ghost.results[record.id]?[UInt32(number)]
                 try demand(
                     result == part.result?.bytes,
                     "after entry \(index) the result of part \(number) of \(record.id) is "
-                        + "\(result.map { "\($0)" } ?? "nothing"); by the rules \(part)")
+                        + "\(result.map { "\($0)" } ?? "nothing"); expected \(part)")
             }
         }
     }
 }
 
 extension Outcome {
-    /// Whether a command about a job was refused so, or carried out if it was not to be refused.
+    /// Returns whether a job command had the expected rejection, or succeeded if none was expected.
     fileprivate func isAsExpected(_ refusal: JobRefusal?) -> Bool {
         switch self {
         case .refused(.coordination(.job(let own))): own == refusal

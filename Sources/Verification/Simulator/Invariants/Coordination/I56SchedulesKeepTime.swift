@@ -3,12 +3,12 @@ import NodeCore
 import Primitives
 import Store
 
-/// A schedule adds a task when the log's time has come to one of its minutes, and is due at the next one
-/// after that: so none comes twice, whoever leads and however clocks are set. The log's time is the greatest
-/// that any leader has shown, until one says that it was too great. Which task it adds is the affair of I51.
+/// A schedule adds a task when the log's time reaches one of its minutes, and is next due at the following
+/// one. So no occurrence fires twice, regardless of leader changes and clock adjustments. The log's time is
+/// the highest that any leader has recorded, unless a leader rewinds it. I51 checks the added task.
 final class SchedulesKeepTime: CoordinationInvariant {
     static let name = "I56"
-    static let promise = "A schedule adds one task at each of its minutes at most, and none before its time."
+    static let promise = "A schedule adds at most one task per occurrence, and never early."
 
     private var schedules: [String: Schedule] = [:]
 
@@ -22,28 +22,33 @@ final class SchedulesKeepTime: CoordinationInvariant {
             if ghost.turnsBack {
                 try demand(
                     known?.last?.task == schedule.last?.task && schedule.next <= known?.next ?? schedule.next,
-                    "entry \(index) turns time back, and makes \(schedule) of \(known.map { "\($0)" } ?? "")")
+                    "entry \(index) rewinds time and changes \(known.map { "\($0)" } ?? "") to \(schedule)")
                 continue
             }
             guard known?.next != schedule.next else {
                 try demand(
-                    known?.last == schedule.last, "entry \(index) adds a task of \(schedule) without its time"
+                    known?.last == schedule.last,
+                    "entry \(index) adds a task for \(schedule) without advancing its due time"
                 )
                 continue
             }
             if ghost.isFiring, let known {
                 try demand(
                     known.next <= work.time,
-                    "entry \(index) fires \(known) before its time, at \(work.time.milliseconds) ms")
+                    "entry \(index) fires \(known) early, at \(work.time.milliseconds) ms")
                 try demand(
                     schedule.last?.time == work.time || schedule.skipped == known.skipped + 1,
-                    "entry \(index) fires \(schedule) for nothing, at \(work.time.milliseconds) ms")
+                    """
+                    entry \(index) fires \(schedule) without adding or skipping a task, at \
+                    \(work.time.milliseconds) ms
+                    """
+                )
             }
             guard let minutes = CoordinationClient.schedules[schedule.name] else { continue }
             let period = Int64(minutes) * 60_000
             try demand(
                 schedule.next.milliseconds == (work.time.milliseconds / period + 1) * period,
-                "after entry \(index), at \(work.time.milliseconds) ms, \(schedule) is due next")
+                "after entry \(index), at \(work.time.milliseconds) ms, \(schedule) has the wrong due time")
         }
     }
 }

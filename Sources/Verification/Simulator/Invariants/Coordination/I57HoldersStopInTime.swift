@@ -1,16 +1,16 @@
 import Primitives
 import Store
 
-/// No two clients think at a time that they lead, or that a lock is theirs alone, if each does as clients
-/// have to: it goes on for its time to live at most since it asked for what was answered last, and has
-/// stopped before it gives anything back. As ``PartitionsHaveOneWorker`` it looks only at what clients were
-/// told and when. Things that somebody may have taken away from their holder, who is not told so, are left
-/// out; so are those under leases with a name, which others can revoke.
+/// No two clients believe at the same time that they are the leader or hold an exclusive lock, provided that
+/// each stops within its TTL of its last successful request, and before it releases. Like
+/// ``PartitionsHaveOneWorker``, the check uses only client responses and their times. It excludes locks that
+/// were forcibly cleared, since the holder is not notified, and locks under named leases, which other clients
+/// can revoke.
 final class HoldersStopInTime: Invariant {
     static let name = "I57"
     static let promise =
-        "Two clients never both think that they lead, or that a lock is theirs, if they stop when their time "
-        + "is over."
+        "Two clients never both believe that they lead or hold an exclusive lock, provided that they "
+        + "stop when their TTL expires."
     let facts: FactKinds = [.invoked, .returned]
 
     private struct Holder {
@@ -63,13 +63,13 @@ final class HoldersStopInTime: Invariant {
         }
         guard !broken.contains(seat) else { return }
         holder.end = invoked + Lasting.least(of: holder.timeToLive)
-        // Of the others those are left that still think so.
+        // Keep the other holders that still believe that they hold the lock.
         var others = (holders[seat] ?? []).filter { $0.token != holder.token && now <= $0.end }
         if now <= holder.end {
             for other in others where holder.mode == .write || other.mode == .write {
                 throw violation(
-                    "at \(now.nanoseconds / 1_000_000) ms \(seat) is with who has token \(holder.token) and "
-                        + "with who has \(other.token), as both think")
+                    "at \(now.nanoseconds / 1_000_000) ms the clients with tokens \(holder.token) and "
+                        + "\(other.token) both believe that they hold \(seat)")
             }
         }
         others.append(holder)

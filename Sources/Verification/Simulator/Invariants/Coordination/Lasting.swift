@@ -2,26 +2,26 @@ import Consensus
 import Primitives
 import Store
 
-// How time is looked at by those who demand that nothing ends early: true time, which no node knows, between
-// the entries that began and ended something came into being. Clocks of the nodes may be fast by a twentieth:
-// so much less is allowed, and a millisecond for rounding.
+// Time measurement for the invariants that forbid early expiry. A duration is the true time between the
+// creation of the entries that start and end it. Node clocks may run 5% fast, so the minimum is reduced by
+// that much, and by a millisecond for rounding.
 
-/// An entry, and when it came into being, if that is known.
+/// An entry's index and its creation time, if known.
 struct Moment {
     var index: LogIndex
     var made: Instant?
 }
 
-/// Since when something lasts, and how long it is to last, in milliseconds.
+/// A start time and an intended duration in milliseconds.
 struct Lasting {
     var since: Instant?
     var milliseconds: Int64
-    /// The request that has it, if that matters.
+    /// The request that owns the span, if relevant.
     var request = RequestID.none
-    /// In which mode a lock was held that is kept closed.
+    /// For a lock delay, the mode in which the lock was held.
     var mode = SeatMode.write
 
-    /// What has to pass at least before something ends that is to last for so many milliseconds.
+    /// Returns the minimum true time that must pass for a nominal duration.
     static func least(of milliseconds: Int64) -> Instant.Span {
         let nanoseconds: Int64 = milliseconds * 1_000_000
         return Instant.Span(nanoseconds: nanoseconds * 20 / 21 - 1_000_000)
@@ -29,25 +29,25 @@ struct Lasting {
 }
 
 extension Invariant {
-    /// Whether the time of something may be over by now.
+    /// Returns whether the span may have elapsed by `now`.
     func isOver(_ lasting: Lasting, _ now: Moment) -> Bool {
         guard let since = lasting.since, let made = now.made else { return true }
         return made - since >= Lasting.least(of: lasting.milliseconds)
     }
 
-    /// Something ends now: its time must be over.
+    /// Requires that a span which ends at `now` has elapsed.
     func demand(_ lasting: Lasting, is now: Moment, _ what: String) throws(Violation) {
         guard let since = lasting.since, let made = now.made else { return }
         try demand(
             isOver(lasting, now),
-            "\(what) was to last \(lasting.milliseconds) ms, and entry \(now.index) ends it after "
+            "\(what) should last \(lasting.milliseconds) ms, but entry \(now.index) ends it after "
                 + "\((made - since).microseconds) us")
     }
 }
 
-/// A promise about how long things last that are begun and ended by entries.
+/// An invariant about durations that log entries start and end.
 protocol LastingInvariant: Invariant, AnyObject {
-    /// Takes in the next committed entry about leases, locks, queues and the like.
+    /// Checks the next committed coordination entry.
     func look(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, _ now: Moment
     ) throws(Violation)

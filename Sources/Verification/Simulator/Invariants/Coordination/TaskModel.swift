@@ -1,28 +1,27 @@
 import Primitives
 import Store
 
-// Tasks and workers once more: written from the rules in Coordination.md, over lists instead of rows, and
-// without looking at how the store does it. Numbers of tasks, timers and claims are taken from the store,
-// since they are names; everything that follows from them is not.
+// An independent implementation of tasks and workers, written from Coordination.md and using lists instead of
+// rows. Task, timer and claim numbers are arbitrary identifiers and are copied from the store; everything
+// else is computed.
 
-/// What tasks and workers must be.
+/// The reference model of tasks and workers.
 struct TaskModel {
     struct Item: Equatable {
         var id: TaskID
         var new: NewTask
         var state = TaskState.ready
-        /// Why it failed, if it did.
         var failure: TaskFailure?
         var attempts: UInt32 = 0
-        /// It is not handed out before these are completed.
+        /// The dependencies that have not completed yet.
         var blockers: Set<TaskID> = []
-        /// Whether its time has yet to come.
+        /// Whether the task's delay is still running.
         var isHeldBack = false
-        /// Holds it back, or ends its claim; zero before the store has told it.
+        /// The timer for the delay or the claim timeout, or zero until the store reports its number.
         var timer: UInt64 = 0
-        /// Since when it may be claimed, by the log's clock.
+        /// The log time from which the task may be claimed.
         var due: Int64
-        /// Of its last claim, whose worker may have been registered.
+        /// The last claim, and whether its worker was registered.
         var token: UInt64 = 0
         var worker = ""
         var isRegistered = false
@@ -35,7 +34,7 @@ struct TaskModel {
         var labels: [String]
     }
 
-    /// In the order of their ids.
+    /// Sorted by id.
     var tasks: [Item] = []
     var workers: [String: Member] = [:]
 
@@ -47,9 +46,9 @@ struct TaskModel {
         }
     }
 
-    // MARK: What commands do
+    // MARK: Commands
 
-    /// Adds a task, which gets this id if it is new.
+    /// Adds a task, using `id` if it is new.
     mutating func add(_ new: NewTask, as id: TaskID, at time: WallTime) -> Outcome {
         if let dedupe = new.dedupe, let first = tasks.first(where: { $0.new.dedupe == dedupe }) {
             return .coordinated(.task(.added(first.id, first.state, isNew: false)))
@@ -75,7 +74,7 @@ struct TaskModel {
         return .coordinated(.task(.added(id, task.state, isNew: true)))
     }
 
-    /// The places of the tasks that a worker gets who asks for so many of these kinds, in their order.
+    /// Returns the indices of the tasks that this claim request should get, in order.
     func claimable(by name: String, kinds: [String], maximum: Int) -> [Int] {
         let worker = workers[name]
         let room = min(maximum, worker.map { $0.capacity - claims(of: name).count } ?? maximum)
@@ -100,13 +99,13 @@ struct TaskModel {
         tasks[place].request = request
     }
 
-    /// Something that only the holder of the present claim may say.
+    /// Applies a command that only the holder of the current claim may send.
     mutating func use(_ action: any ClaimedTaskAction, at time: WallTime) -> Outcome {
         let (id, token) = (action.id, action.token)
         guard let place = place(of: id) else { return .refused(.coordination(.task(.notFound(id)))) }
         let task = tasks[place]
         if task.token == token {
-            // Who has not heard the answer says it again.
+            // A worker that missed the response may retry.
             if action is CompleteTask, task.state == .completed {
                 return .coordinated(.task(.completed(id)))
             }
@@ -126,7 +125,7 @@ struct TaskModel {
                 finish(place, .failed, .reported)
                 return .coordinated(.task(.failed(id, retryAfter: nil)))
             }
-            // A second, and twice as long each time, up to five minutes.
+            // The backoff starts at one second and doubles up to five minutes.
             let delay: Int64 = min(300_000, 1_000 << Int64(min(task.attempts - 1, 10)))
             (tasks[place].state, tasks[place].isHeldBack) = (.waiting, true)
             tasks[place].due = time.milliseconds + delay
@@ -155,16 +154,16 @@ struct TaskModel {
         return .coordinated(.task(.removed(name, claims: end(worker: name))))
     }
 
-    /// Whoever sent this request does not want what it was given.
+    /// Releases the claims of an abandoned request.
     mutating func abandon(_ request: RequestID) {
         for place in tasks.indices where tasks[place].state == .claimed && tasks[place].request == request {
             undo(place)
         }
     }
 
-    // MARK: What happens by itself
+    // MARK: Timers and lease expiry
 
-    /// Timers have run out.
+    /// Applies expired timers.
     mutating func fire(_ numbers: [UInt64]) {
         for number in numbers where number > 0 {
             guard let place = tasks.firstIndex(where: { $0.timer == number }) else { continue }
@@ -178,7 +177,7 @@ struct TaskModel {
         }
     }
 
-    /// Leases have ended, and with them workers.
+    /// Removes the workers whose leases ended.
     mutating func end(leases: Set<String>) {
         for (name, worker) in workers where leases.contains(worker.lease) { end(worker: name) }
     }
@@ -205,7 +204,7 @@ struct TaskModel {
         (tasks[place].state, tasks[place].timer) = (.ready, 0)
     }
 
-    /// Ends a task, and tells those that come after it.
+    /// Finishes a task and updates its dependents.
     private mutating func finish(_ place: Int, _ state: TaskState, _ failure: TaskFailure? = nil) {
         (tasks[place].state, tasks[place].failure, tasks[place].timer) = (state, failure, 0)
         let id = tasks[place].id
@@ -222,7 +221,7 @@ struct TaskModel {
 }
 
 extension TaskModel.Item {
-    /// It is ready as soon as nothing holds it back.
+    /// Marks the task ready if it has no remaining delay or dependencies.
     fileprivate mutating func letGo() {
         if state == .waiting, blockers.isEmpty, !isHeldBack { state = .ready }
     }

@@ -1,17 +1,17 @@
 import Primitives
 import Store
 
-/// How tasks, workers and schedules stand after an entry.
+/// The state of tasks, workers and schedules after an entry.
 struct WorkGhost: Sendable {
-    /// In the order of their ids, those included that are finished.
+    /// All tasks, including finished ones, sorted by id.
     var tasks: [TaskRecord]
     var workers: [Worker]
     var schedules: [Schedule]
     /// The log's time.
     var time: WallTime
 
-    /// Nil if the command has nothing to do with them. What another one does to them in spite of that shows
-    /// after the next one that has.
+    /// Returns nil if the command is unrelated to tasks. If such a command changes them anyway, the next
+    /// related command reveals it.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any TaskAction: break
@@ -25,14 +25,14 @@ struct WorkGhost: Sendable {
     }
 }
 
-/// How jobs stand after an entry.
+/// The state of jobs after an entry.
 struct JobGhost: Sendable {
-    /// In the order of their ids.
+    /// Sorted by id.
     var jobs: [JobRecord]
-    /// By the job and the part.
+    /// Keyed by job and part.
     var results: [JobID: [UInt32: [UInt8]]] = [:]
 
-    /// Nil if the command has nothing to do with them, likewise.
+    /// Returns nil if the command is unrelated to jobs.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any JobAction: break
@@ -46,13 +46,13 @@ struct JobGhost: Sendable {
     }
 }
 
-/// How logged messages stand after an entry.
+/// The state of logged messages after an entry.
 struct InboxGhost: Sendable {
-    /// By the names of the inboxes that clients know of; each in the order in which it is read.
+    /// The messages in each inbox that the clients use, in delivery order.
     var messages: [String: [LoggedMessage]]
     var participants: [Participant]
 
-    /// Nil if the command has nothing to do with them, likewise.
+    /// Returns nil if the command is unrelated to logged messages.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any ParticipantAction: break

@@ -5,18 +5,18 @@ import Replication
 import Store
 import WAL
 
-/// A write that was answered survives the loss of power on all nodes at once: a majority of the disks, as the
-/// power failure would leave them at this moment, hold it when they are read by the product itself. Sampled:
-/// about one answer in forty, for each of the nodes a fork of its disk. Bugs D1, D3 to D9, S3, A1.
+/// An acknowledged write survives a simultaneous power failure on all nodes. For about one response in forty,
+/// the check forks each node's disk as a power failure would leave it, runs the real recovery code, and
+/// requires a majority to hold the entry.
 final class DurableBeforeAcknowledged: Invariant {
     static let name = "I17"
     static let promise =
-        "An answered write survives a power failure of all nodes at the moment of the answer, on a quorum."
+        "An acknowledged write survives on a quorum if all nodes lose power at the moment of the response."
     let facts: FactKinds = [.client]
     private var random: SeededGenerator
     private var untilNext: UInt64
 
-    /// How many answers lie between two that are tried, on average.
+    /// The average number of responses between checks.
     static let spacing: UInt64 = 40
 
     init(seed: UInt64) {
@@ -41,13 +41,15 @@ final class DurableBeforeAcknowledged: Invariant {
             report.append("\(node.name) \(answer.text)")
             if answer.isHeld { holders.append(voter) }
         }
-        // The node may act by members that are not committed yet: until then those before them decide, too.
+        // The node's configuration may be uncommitted, in which case a quorum of the previous one also
+        // suffices.
         let isHeld = [members, chronicle.configurations.last?.configuration].contains {
             $0?.quorum.isReached(by: holders.contains) ?? false
         }
         try demand(
             isHeld,
-            "entry \(index), answered by \(chronicle.nodes[place].name), would be lost with the power: "
+            "entry \(index), acknowledged by \(chronicle.nodes[place].name), would be lost in a power "
+                + "failure: "
                 + report.joined(separator: ", "))
     }
 
@@ -55,7 +57,7 @@ final class DurableBeforeAcknowledged: Invariant {
     private func holds(
         _ node: NodeGhost, _ index: LogIndex, _ chronicle: Chronicle, _ source: any NodeSource
     ) -> (isHeld: Bool, text: String) {
-        // Of a disk that lies, what it said counts: a minority may.
+        // A minority of disks may be faulty, so for those, count what they reported as durable.
         if node.isInjured || node.lost != nil {
             return (node.holds(index, of: chronicle.ledger), "has a bad disk")
         }
@@ -68,7 +70,7 @@ final class DurableBeforeAcknowledged: Invariant {
                 log.firstIndex > index || log.term(at: index) == chronicle.ledger.term(at: index)
             return (isIn, "\(log.firstIndex)...\(log.lastPosition)")
         } catch {
-            return (false, "refuses: \(error)")
+            return (false, "fails to start: \(error)")
         }
     }
 }

@@ -4,23 +4,22 @@ import Primitives
 import Replication
 import WAL
 
-/// A start finds all that was durable, and of what was on its way to the disk at the crash a part from the
-/// beginning: whole persists first, then entries of the next one. A torn tail is cut, and nothing before it.
-/// Nodes whose disk has lied are left out: what they may have lost, others must have.
+/// A restart recovers everything that was durable, plus a prefix of the writes in flight at the crash: whole
+/// persists first, then some entries of the next one. Recovery truncates a torn tail and nothing before it.
+/// Nodes with faulty disks are exempt, because other nodes must hold what they lost.
 ///
-/// Besides, while a node runs, now and then its disk is looked at as a power failure would leave it: the log
-/// that the product itself reads from it must hold what the node was told to be durable. Bugs D1 to D10, D16,
-/// E3, L20, S15.
+/// The check also samples a running node's disk as a power failure would leave it. The log that the real
+/// recovery code reads must contain everything reported as durable.
 final class NothingDurableIsLost: Invariant {
     static let name = "I44"
     static let promise =
-        "What a node was told to be durable is there after a crash; what is there beyond was on its way, in "
-        + "order."
+        "Everything reported as durable survives a crash; anything beyond it is a prefix of the writes "
+        + "in flight."
     let facts: FactKinds = [.started, .durable, .disk]
     private var random: SeededGenerator
     private var untilNext: UInt64
 
-    /// How many syncs lie between two that are tried, on average.
+    /// The average number of syncs between checks.
     static let spacing: UInt64 = 256
 
     init(seed: UInt64 = 0) {
@@ -36,10 +35,10 @@ final class NothingDurableIsLost: Invariant {
             try checkHardState(node, term: node.now.term, vote: node.now.vote)
             try demand(
                 Self.explains(node.memory, node),
-                "\(node.name) starts with a log up to \(node.memory.last); durable was one up to "
-                    + "\(node.disk.log.last), and \(node.pending.count) persists were on their way")
+                "\(node.name) starts with a log up to \(node.memory.last), but it was durable up to "
+                    + "\(node.disk.log.last) with \(node.pending.count) persists in flight")
         case .disk(let place, let turn):
-            // The log has lost its beginning: what a power failure leaves then is most in danger.
+            // A power failure is most dangerous just after the log's prefix was removed.
             guard turn.reports.contains(where: { if case .cut = $0 { true } else { false } }) else { return }
             untilNext /= 4
             if random.next(below: 8) == 0 { try tryPowerFailure(of: chronicle.nodes[place], chronicle) }
@@ -59,11 +58,11 @@ final class NothingDurableIsLost: Invariant {
         let isKept = term > durable || (term == durable && (durableVote == nil || vote == durableVote))
         try demand(
             isKept,
-            "\(node.name) is in term \(term) with a vote for \(vote?.description ?? "nobody"); durable was "
-                + "\(durable) and \(durableVote?.description ?? "nobody")")
+            "\(node.name) is in term \(term) with a vote for \(vote?.description ?? "nobody"), but "
+                + "term \(durable) and a vote for \(durableVote?.description ?? "nobody") were durable")
     }
 
-    /// Whether a log is what was durable, and some of what was on its way.
+    /// Returns whether `log` is the durable log plus a prefix of the writes in flight.
     static func explains(_ log: LogGhost, _ node: NodeGhost) -> Bool {
         func isEnd(_ other: LogGhost) -> Bool {
             other.last == log.last && other.chain(at: log.lastIndex) == log.chain(at: log.lastIndex)
@@ -78,7 +77,7 @@ final class NothingDurableIsLost: Invariant {
             }
             persist.apply(to: &disk)
         }
-        // A snapshot of the leader was durable, and the log is begun anew after it.
+        // A snapshot from the leader became durable, and the log was reset to follow it.
         guard log.lastIndex == log.base.index else { return false }
         return log.base.index > node.disk.log.lastIndex
             || node.disk.log.chain(at: log.base.index) != log.baseChain
@@ -104,7 +103,7 @@ final class NothingDurableIsLost: Invariant {
             reason = "\(error)"
         }
         throw violation(
-            "\(node.name) was told that its log is durable up to \(node.disk.log.last); after a power "
+            "\(node.name)'s log was reported durable up to \(node.disk.log.last), but after a power "
                 + "failure now: \(reason)")
     }
 }

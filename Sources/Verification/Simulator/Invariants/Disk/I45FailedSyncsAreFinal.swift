@@ -2,20 +2,19 @@ import Consensus
 import NodeCore
 import Primitives
 
-/// After a failed sync nobody knows what is on the disk, and a second sync that succeeds proves nothing
-/// (Rebello and others, "Can Applications Recover from fsync Failures?", ATC 2020). So the log takes nothing
-/// more for durable, and the process ends. (Other files, such as checkpoints, are written anew, which harms
-/// nobody.) Bug D5.
+/// After a failed sync the disk's contents are unknown, and a later successful sync proves nothing (Rebello
+/// et al., "Can Applications Recover from fsync Failures?", ATC 2020). So the log must report nothing more as
+/// durable, and the process must exit. Other files, such as checkpoints, can safely be rewritten.
 final class FailedSyncsAreFinal: Invariant {
     static let name = "I45"
     static let promise =
-        "After a sync of the log has failed the process reports nothing durable any more, and ends."
+        "After a log sync fails, the process reports nothing more as durable and exits."
     let facts: FactKinds = [.started, .disk, .tick]
-    /// By node: failed syncs of the log so far, the life in which one of the log's failed, and when.
+    /// For each node, the number of failed log syncs, and the incarnation and time of the last failure.
     private var seen: [Int: Int] = [:]
     private var failed: [Int: (life: Int, at: Instant)] = [:]
 
-    /// Within this time the process must have ended.
+    /// The time within which the process must exit.
     static let patience = Instant.Span.seconds(60)
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -28,7 +27,7 @@ final class FailedSyncsAreFinal: Invariant {
             if let failure = failed[place], failure.life == node.life {
                 try demand(
                     !isDurable,
-                    "a sync of \(node.name)'s log has failed, and it takes later writes for durable")
+                    "a sync of \(node.name)'s log failed, but it reports later writes as durable")
             }
             let count = Self.failures(place, chronicle)
             if count > seen[place] ?? 0 {
@@ -44,7 +43,11 @@ final class FailedSyncsAreFinal: Invariant {
                 }
                 try demand(
                     chronicle.time - failure.at < Self.patience,
-                    "\(node.name) goes on \(Self.patience.milliseconds) ms after a sync of its log failed")
+                    """
+                    \(node.name) is still running \(Self.patience.milliseconds) ms after a sync of its log \
+                    failed
+                    """
+                )
             }
         default: break
         }

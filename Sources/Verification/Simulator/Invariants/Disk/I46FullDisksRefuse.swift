@@ -4,13 +4,13 @@ import Primitives
 import Replication
 import Store
 
-/// A leader that is short of space, and finds nobody to take over, says no to writes that need room, for
-/// certain. That it acknowledges nothing and gives no vote that it can't write is I3, I17 and I17m; that it
-/// recovers is V6. Bugs D4, D12.
+/// A leader that is low on disk space and cannot transfer leadership definitively rejects writes that consume
+/// space. I3, I17 and I17m check that it does not acknowledge or vote without persisting, and V6 checks that
+/// it recovers.
 final class FullDisksRefuse: Invariant {
     static let name = "I46"
     static let promise =
-        "A node that is short of space and has to lead refuses the writes that need room, for certain."
+        "A node that is low on disk space and must lead definitively rejects writes that consume space."
     let facts: FactKinds = [.event, .client, .turned]
     private var node: Int?
     private var tokens: [UInt64] = []
@@ -25,7 +25,11 @@ final class FullDisksRefuse: Invariant {
             guard place == node, tokens.contains(token) else { return }
             try demand(
                 reason.isDefinite,
-                "\(chronicle.nodes[place].name) is short of space and refuses a write as \(reason)")
+                """
+                \(chronicle.nodes[place].name) is low on disk space but rejects a write with the indefinite \
+                \(reason)
+                """
+            )
             tokens.removeAll { $0 == token }
         case .turned(let place):
             guard place == node else { return }
@@ -36,7 +40,7 @@ final class FullDisksRefuse: Invariant {
             let ghost = chronicle.nodes[place]
             try demand(
                 tokens.isEmpty || !ghost.now.refusesWrites,
-                "\(ghost.name) is short of space and has not refused \(tokens.count) writes that have come")
+                "\(ghost.name) is low on disk space but did not reject \(tokens.count) writes")
         default: break
         }
     }

@@ -1,13 +1,13 @@
 import Consensus
 import Primitives
 
-/// Raft counts on nodes that remember their votes and what they acknowledged. Who may have forgotten takes no
-/// part in decisions until it has everything again. The engine, which knows what was on each disk, sees to it
-/// that nobody has its vote back too early, or although it was told better. Bugs F1 to F3.
+/// Raft assumes that nodes remember their votes and acknowledged entries. A node that may have lost state
+/// must abstain until it has caught up. The simulation engine, which knows each disk's contents, ensures that
+/// no node regains its vote too early.
 final class ForgetfulNodesAbstain: Invariant {
     static let name = "I59"
     static let promise =
-        "A node that starts with less than it had abstains, and acknowledges nothing that is not committed."
+        "A node that restarts with lost state abstains and acknowledges only committed entries."
     let facts: FactKinds = [.started, .sentLog]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -18,16 +18,16 @@ final class ForgetfulNodesAbstain: Invariant {
             try demand(
                 node.now.abstains,
                 "\(node.name) starts with a log up to \(node.memory.last), had one up to "
-                    + "\(node.disk.log.last), and has its vote")
+                    + "\(node.disk.log.last), and does not abstain")
         case .sent(let place, let message):
             let node = chronicle.nodes[place]
-            // Who was removed has forgotten nothing, and what it held may still be on its way to the leader.
+            // A removed node has lost nothing, and its earlier acknowledgements may still be in flight.
             guard node.now.abstains, !node.isRemoved, case .appendResponse(let response) = message.body,
                 case .matched(let index) = response.outcome
             else { return }
             try demand(
                 index <= node.now.commit,
-                "\(node.name) has no vote and acknowledges \(index); committed is \(node.now.commit)")
+                "\(node.name) abstains but acknowledges \(index), above its commit index \(node.now.commit)")
         default: break
         }
     }

@@ -3,7 +3,7 @@ import Primitives
 
 /// Thesis, figure 3.2, "State Machine Safety": "if a server has applied a log entry at a given index to its
 /// state machine, no other server will ever apply a different log entry for the same index". Checked when a
-/// commit index moves, before anything is applied. Bugs L1, L2, M2, A8.
+/// commit index advances, before anything is applied.
 final class StateMachineSafety: Invariant {
     static let name = "I18"
     static let promise = "All nodes commit the same entries in the same order."
@@ -19,9 +19,9 @@ final class StateMachineSafety: Invariant {
             let ledger = chronicle.ledger.mark(at: commit)
             try demand(
                 own == ledger,
-                "\(node.name) takes \(commit)@\(own?.term.description ?? "none") for committed, with all "
-                    + "before it; committed is another log up to \(commit)@"
-                    + "\(ledger?.term.description ?? "none")")
+                "\(node.name) committed a log up to \(commit)@\(own?.term.description ?? "none") that "
+                    + "differs from the committed log up to "
+                    + "\(commit)@\(ledger?.term.description ?? "none")")
         default: break
         }
     }

@@ -2,14 +2,15 @@ import Consensus
 import Primitives
 import Store
 
-/// Every replica's store is at every index what the committed entries, applied once and apart from all nodes,
-/// make of it. At each index the numbers of the store are compared (revision, counts, bytes, time), at some
-/// the digest of every record. Bugs A1, A2, A4, A8, A9, A14, S4, S9.
+/// At every index, each replica's store equals a reference store that applies the committed entries
+/// independently. The counters (revision, counts, bytes and time) are compared at every index, and the full
+/// digest at some.
 final class EqualStates: Invariant {
     static let name = "I19"
     static let promise = "At the same index all replicas hold the same state, bit for bit."
     let facts: FactKinds = [.applied, .started, .ended]
-    /// Records that were read for digests, and how many may be, so that large stores are read less often.
+    /// The number of records read for digests, and the budget for it, so that large stores are digested less
+    /// often.
     private var spent = 0
     private var allowed = 100_000
 
@@ -33,8 +34,8 @@ final class EqualStates: Invariant {
         let expected = chronicle.store.state(at: node.now.applied)
         if expected == node.now.state { return }
         throw violation(
-            "\(node.name) has applied \(node.now.applied) and holds \(node.now.state); the committed entries "
-                + "make \(expected.map { "\($0)" } ?? "nothing yet")")
+            "\(node.name) has applied \(node.now.applied) and holds \(node.now.state); expected "
+                + "\(expected.map { "\($0)" } ?? "nothing yet")")
     }
 
     private func compareDigests(_ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
@@ -44,8 +45,8 @@ final class EqualStates: Invariant {
         let digest = keyspace.digest
         try demand(
             digest == expected,
-            "\(node.name) has applied \(node.now.applied), and its records are not what the committed "
-                + "entries make: digest \(hexadecimal(digest, digits: 16)), should be "
+            "\(node.name) has applied \(node.now.applied), but its records differ from the reference "
+                + "store: digest \(hexadecimal(digest, digits: 16)), expected "
                 + "\(hexadecimal(expected, digits: 16))")
     }
 }

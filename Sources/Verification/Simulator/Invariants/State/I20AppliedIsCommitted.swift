@@ -2,8 +2,7 @@ import Consensus
 import Primitives
 
 /// Thesis, figure 3.1: "If commitIndex > lastApplied: increment lastApplied, apply log[lastApplied] to state
-/// machine". Index and effect are one: a state with its index is what the entries up to there make (I19),
-/// also after a crash (I26). Bugs A1, A7, S3.
+/// machine". I19 checks that the state matches the applied index, and I26 that it still does after a crash.
 final class AppliedIsCommitted: Invariant {
     static let name = "I20"
     static let promise = "Nothing is applied before it is committed."

@@ -2,11 +2,11 @@ import Consensus
 import Primitives
 import Store
 
-/// Looked at in the ledger, to which all nodes are held by I19. Bugs A2, R13, W12.
+/// Checked on the reference store, which all nodes must match by I19.
 final class RevisionsCount: Invariant {
     static let name = "I21"
     static let promise =
-        "Each command that changes something makes the next revision, and no other entry does."
+        "Each command that changes the store creates the next revision, and no other entry does."
     let facts: FactKinds = [.grown]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -27,7 +27,7 @@ final class RevisionsCount: Invariant {
     ) throws(Violation) {
         let expected =
             switch applied.outcome {
-            // Leases end with their keys.
+            // Ending a lease deletes its keys.
             case .coordinated?: applied.state.revision
             case .replayed?, nil: before.revision
             case let outcome?: outcome.revision ?? before.revision
@@ -35,12 +35,12 @@ final class RevisionsCount: Invariant {
         try demand(
             applied.state.revision == expected
                 && (expected == before.revision || expected == before.revision.next),
-            "entry \(index) leads from revision \(before.revision) to \(applied.state.revision): "
+            "entry \(index) changes the revision from \(before.revision) to \(applied.state.revision): "
                 + "\(applied.outcome.map { "\($0)" } ?? "no command")")
         try demand(
             applied.state.compactRevision >= before.compactRevision
                 && applied.state.compactRevision <= applied.state.revision
                 && (applied.state.lastTime >= before.lastTime || applied.coordination?.turnsBack == true),
-            "entry \(index) leads from \(before) to \(applied.state)")
+            "entry \(index) changes the state from \(before) to \(applied.state)")
     }
 }

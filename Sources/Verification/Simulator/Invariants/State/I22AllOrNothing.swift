@@ -2,11 +2,10 @@ import Consensus
 import Primitives
 import Store
 
-/// A command is checked as a whole before it changes anything, and all that it changes carries one revision.
-/// Bug A3.
+/// A command is validated in full before it changes anything, and all its changes share one revision.
 final class AllOrNothing: Invariant {
     static let name = "I22"
-    static let promise = "A refused command changes nothing; all changes of one command carry its revision."
+    static let promise = "A rejected command changes nothing; all changes of one command carry its revision."
     let facts: FactKinds = [.grown]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -36,14 +35,14 @@ final class AllOrNothing: Invariant {
             case .deleted(let count, _, _): grows == -count
             case .batch(let results, _): grows >= 0 && grows <= results.count
             case .transaction(let outcome, _): grows == Self.growth(by: outcome.results)
-            // Leases end with their keys.
+            // Ending a lease deletes its keys.
             case .coordinated: grows <= 0
             case .replayed: grows == 0
             }
-        try demand(isFitting, "entry \(index), \(outcome), leads from \(before) to \(after)")
+        try demand(isFitting, "entry \(index), \(outcome), changes the state from \(before) to \(after)")
     }
 
-    /// How many keys there are more after a transaction that did this.
+    /// Returns the net change in the number of keys from these transaction results.
     private static func growth(by results: [TransactionOutcome.Result]) -> Int {
         results.reduce(0) { sum, result in
             switch result {
@@ -56,7 +55,7 @@ final class AllOrNothing: Invariant {
         }
     }
 
-    /// Of the last entry the store still shows what was written.
+    /// Checks the revisions written by the last entry, which the store still shows.
     private func checkLast(_ index: LogIndex, _ chronicle: Chronicle) throws(Violation) {
         guard case .batch(let results, let revision)? = chronicle.store.applied(at: index)?.outcome,
             let entry = chronicle.committed(index), let command = try? Command(decoding: entry.payload),
@@ -66,8 +65,8 @@ final class AllOrNothing: Invariant {
             let written = try? chronicle.store.keyspace.get(put.key).get()?.modRevision
             try demand(
                 written == revision,
-                "entry \(index) writes \(puts.count) keys at revision \(revision), one of them carries "
-                    + "\(written?.description ?? "none")")
+                "entry \(index) writes \(puts.count) keys at revision \(revision), but one of them has "
+                    + "revision \(written?.description ?? "none")")
         }
     }
 }

@@ -1,8 +1,8 @@
 import Consensus
 import Primitives
 
-/// A write that a client asked for once takes effect at most once, however often it was forwarded, resent and
-/// delivered on its way to a leader. Bugs C1, C2, C7, S4.
+/// A write that a client sent once takes effect at most once, however often it is forwarded, resent or
+/// duplicated on its way to a leader.
 final class ExactlyOnce: Invariant {
     static let name = "I23"
     static let promise = "No request is committed twice."

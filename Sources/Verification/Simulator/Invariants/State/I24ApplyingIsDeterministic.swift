@@ -2,12 +2,12 @@ import Consensus
 import Primitives
 import Store
 
-/// What a command does depends on nothing but the command and the state. Sampled: an entry in 64 is applied
-/// again to a copy of the state before it. (Within one process, so that hash seeds are the same: that they
-/// don't matter is found by running a seed in two processes.) Bug A9.
+/// A command's effect depends only on the command and the state. One entry in 64 is applied again to a copy
+/// of the prior state. This happens in the same process, so hash seeds are equal; running a seed in two
+/// processes tests independence from them.
 final class ApplyingIsDeterministic: Invariant {
     static let name = "I24"
-    static let promise = "An entry that is applied twice to the same state does the same both times."
+    static let promise = "Applying an entry to the same state twice gives the same result."
     let facts: FactKinds = [.grown]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -19,9 +19,9 @@ final class ApplyingIsDeterministic: Invariant {
         let outcome = StoreGhost.apply(entry, at: index, to: &copy)
         try demand(
             outcome == first.outcome && Fingerprint(copy) == first.state,
-            "entry \(index) did \(first.outcome.map { "\($0)" } ?? "nothing"), and a second time "
-                + "\(outcome.map { "\($0)" } ?? "nothing")")
+            "entry \(index) produced \(first.outcome.map { "\($0)" } ?? "nothing") first and "
+                + "\(outcome.map { "\($0)" } ?? "nothing") when applied again")
         guard let digest = chronicle.digest(at: index) else { return }
-        try demand(copy.digest == digest, "entry \(index) leaves other records when it is applied again")
+        try demand(copy.digest == digest, "entry \(index) produces different records when applied again")
     }
 }

@@ -2,13 +2,13 @@ import Consensus
 import Primitives
 import Store
 
-/// A store that was read from a checkpoint does with the next entries what the one does that has applied
-/// everything itself: nothing that decides is left out of the checkpoint, and nothing outside the replicated
-/// data decides. Sampled: every 128 entries, for the last 16 of them. Bugs A4, A14, S6, S14.
+/// A store restored from a checkpoint applies later entries exactly like one that applied the whole log. So
+/// the checkpoint contains all state that affects outcomes, and no unreplicated state affects them. Every 128
+/// entries, the last 16 are checked.
 final class LimitsAreReplicated: Invariant {
     static let name = "I25"
     static let promise =
-        "A store read from a checkpoint goes on exactly as one that has applied every entry itself."
+        "A store restored from a checkpoint behaves exactly like one that applied every entry."
     let facts: FactKinds = [.grown]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -31,11 +31,11 @@ final class LimitsAreReplicated: Invariant {
             let outcome = StoreGhost.apply(entry, at: next, to: &state)
             try demand(
                 outcome == chronicle.store.applied(at: next)?.outcome,
-                "after a checkpoint of \(end - 16) entry \(next) does another thing: "
+                "after a checkpoint at \(end - 16), entry \(next) has a different outcome: "
                     + "\(outcome.map { "\($0)" } ?? "nothing")")
         }
         try demand(
             state.digest == chronicle.digest(at: end),
-            "after a checkpoint of \(end - 16) the state at \(end) is another")
+            "after a checkpoint at \(end - 16), the state at \(end) differs")
     }
 }

@@ -3,15 +3,14 @@ import NodeCore
 import Primitives
 import Store
 
-/// Thesis, chapter 5: a snapshot stands for the log up to its last included entry. So the state in it is the
-/// one that these entries make, with the members as of that entry: when it is written, when it has come from
-/// the leader, and when a node has started from it and from the log behind it. Bugs S1 to S6, S9, S11, S14,
-/// S15, A1, R10.
+/// Thesis, chapter 5: a snapshot replaces the log up to its last included entry, so it must hold the state
+/// and membership that those entries produce. Checked when a snapshot is written, when one is received from
+/// the leader, and after a restart.
 final class SnapshotsAreReplays: Invariant {
     static let name = "I26"
     static let promise =
-        "A checkpoint, a snapshot of the leader and the state after a restart are what the committed entries "
-        + "up to their index make."
+        "Checkpoints, received snapshots and the state after a restart equal a replay of the committed "
+        + "entries up to their index."
     let facts: FactKinds = [.asks, .checkpoints, .started]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -22,7 +21,8 @@ final class SnapshotsAreReplays: Invariant {
         case .checkpoints(let place, let turn):
             for case .snapshotLoaded(let keyspace, let reference) in turn.reports {
                 try check(
-                    keyspace, reference, "the snapshot that \(chronicle.nodes[place].name) got", chronicle)
+                    keyspace, reference, "the snapshot that \(chronicle.nodes[place].name) received",
+                    chronicle)
             }
         case .started(let place):
             let node = chronicle.nodes[place]
@@ -39,12 +39,13 @@ final class SnapshotsAreReplays: Invariant {
         try demand(
             position.index == keyspace.appliedIndex && position.term == keyspace.appliedTerm
                 && chronicle.ledger.term(at: position.index) == position.term,
-            "\(what) says \(position) and holds \(keyspace.appliedIndex)@\(keyspace.appliedTerm); committed "
-                + "is \(chronicle.ledger.term(at: position.index)?.description ?? "nothing") there")
+            "\(what) is labeled \(position) and holds "
+                + "\(keyspace.appliedIndex)@\(keyspace.appliedTerm); the committed term there is "
+                + "\(chronicle.ledger.term(at: position.index)?.description ?? "nothing")")
         if let members = chronicle.members(at: position.index) {
             try demand(
                 members == reference.configuration,
-                "\(what) at \(position) has \(reference.configuration), the log \(members)")
+                "\(what) at \(position) has \(reference.configuration), but the log has \(members)")
         }
         try check(keyspace, what, chronicle)
     }
@@ -54,9 +55,9 @@ final class SnapshotsAreReplays: Invariant {
         let (state, expected) = (Fingerprint(keyspace), chronicle.store.state(at: index))
         try demand(
             state == expected,
-            "\(what) at \(index) holds \(state), the entries make \(expected.map { "\($0)" } ?? "nothing")")
+            "\(what) at \(index) holds \(state); expected \(expected.map { "\($0)" } ?? "nothing")")
         guard let digest = chronicle.digest(at: index) else { return }
         try demand(
-            keyspace.digest == digest, "\(what) at \(index) holds other records than the entries make")
+            keyspace.digest == digest, "\(what) at \(index) has records that differ from the reference store")
     }
 }

@@ -2,13 +2,13 @@ import Consensus
 import NodeCore
 import Primitives
 
-/// Thesis, figure 5.3: a snapshot replaces what it covers and nothing beyond. A node that has applied more in
-/// the meantime goes on with that. (That a crash in between leaves the old or the new state and no mixture is
-/// I26 at the next start.) Bugs S1, S2, S7, S10.
+/// Thesis, figure 5.3: a snapshot replaces only the entries that it covers. A node that has since applied
+/// more keeps its state. I26 checks at the next start that a crash during installation leaves either the old
+/// or the new state.
 final class InstallsOnlyAdvance: Invariant {
     static let name = "I27"
     static let promise =
-        "To install a snapshot never takes a node back, and brings it at least to the snapshot's index."
+        "Installing a snapshot never moves a node backwards, and brings it at least to the snapshot's index."
     let facts: FactKinds = [.event, .turned]
     private var installing: (node: Int, index: LogIndex)?
 

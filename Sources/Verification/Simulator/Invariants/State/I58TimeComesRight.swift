@@ -2,24 +2,24 @@ import Consensus
 import Primitives
 import Replication
 
-/// The log's time goes by the leader's clock, whatever clocks have shown before: what a leader puts into its
-/// log two seconds after that time was ahead is not committed while it still is. A clock that was set back by
-/// more than a day is believed later; and a leader that may have next to nothing under way has no room to say
-/// it beside its clients' writes.
+/// The log's time follows the leader's clock, even after a clock ran ahead. Once the log's time has been
+/// ahead for two seconds, no later entry commits until it is rewound. Two cases are exempt: a correction of
+/// more than a day, which takes longer to be trusted, and a leader whose in-flight limit is too small to fit
+/// the rewind among client writes.
 final class TimeComesRight: Invariant {
     static let name = "I58"
-    static let promise = "A clock that was set right sets the log's time right within seconds."
+    static let promise = "Correcting a clock corrects the log's time within seconds."
     let facts: FactKinds = [.committed, .fault]
 
     private struct Ahead {
         var term: Term
         var since: Instant
-        /// The leader's last entry when two seconds had passed.
+        /// The leader's last index at the two-second mark.
         var last: LogIndex?
     }
 
     private var leaders: [Int: Ahead] = [:]
-    /// Then the log's time has to wait for true time (I62).
+    /// With a member on the first release, the log's time cannot be rewound (I62).
     private var hasOldMember = false
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -42,7 +42,7 @@ final class TimeComesRight: Invariant {
         if let last = known.last {
             try demand(
                 node.now.applied <= last,
-                "the log's time is \(ahead) ms ahead of the clock of \(node.name), which leads")
+                "the log's time is \(ahead) ms ahead of the clock of the leader, \(node.name)")
         } else if chronicle.time - known.since > .seconds(2) {
             known.last = node.now.last.index
             leaders[place] = known

@@ -1,7 +1,7 @@
 import Primitives
 
-/// As long as a member runs the first release, the log holds nothing that only later ones can read. Of that,
-/// a replica proposes by itself only that the log's time turns back.
+/// While any member runs the first release, the log contains nothing that only later releases can read. The
+/// only such entry that a replica proposes by itself is a time rewind.
 final class OldMembersReadAll: Invariant {
     static let name = "I62"
     static let promise = "Nothing is committed that a member can't read."
@@ -15,7 +15,7 @@ final class OldMembersReadAll: Invariant {
             while index <= last {
                 try demand(
                     chronicle.store.applied(at: index)?.coordination?.turnsBack != true,
-                    "entry \(index) turns the log's time back, which the first release can't read")
+                    "entry \(index) rewinds the log's time, which the first release can't read")
                 index = index.next
             }
         default: break

@@ -3,12 +3,15 @@ import NodeCore
 import Primitives
 import Replication
 
-/// The comparison of states has no false positives, whatever restarts, snapshots and changes of members came
-/// before it. That it detects a real divergence in time is V9. Bug X1.
+/// The replica consistency check has no false positives after restarts, snapshots or membership changes. V9
+/// checks that it detects a real divergence in time.
 final class HealthyReplicasServe: Invariant {
     static let name = "I70"
     static let promise =
-        "Healthy replicas have equal digests and are never taken out of service; one that was does not lead."
+        """
+        Healthy replicas have equal digests and are never taken out of service; a replica that is out of \
+        service does not lead.
+        """
     let facts: FactKinds = [.asks, .turned]
 
     func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
@@ -23,8 +26,8 @@ final class HealthyReplicasServe: Invariant {
         case .turned(let position):
             let node = chronicle.nodes[position]
             guard node.now.hasLeftService else { return }
-            try demand(node.hasDiverged, "\(node.name) is healthy, and was taken out of service")
-            try demand(node.now.role == .follower, "\(node.name) is out of service, and a \(node.now.role)")
+            try demand(node.hasDiverged, "\(node.name) is healthy but was taken out of service")
+            try demand(node.now.role == .follower, "\(node.name) is out of service but is a \(node.now.role)")
         default: break
         }
     }

@@ -1,7 +1,7 @@
 import Consensus
 import Primitives
 
-// What is committed (thesis 3.6).
+// Commitment invariants (thesis 3.6).
 
 extension SmallScope.Invariants {
     static let ownTermCommits = OfStep(
@@ -15,8 +15,8 @@ extension SmallScope.Invariants {
 
     static let ledgerAgreement = OfWorld(
         name: "state machine safety",
-        words: "Up to its commit index each node has the entries that were committed there, the same "
-            + "everywhere and for ever."
+        words: "Up to its commit index, each node has the committed entries, which are the same on all "
+            + "nodes and never change."
     ) { nodes, changed, ghost in
         let node = nodes[changed]
         if node.isMidTurn { return nil }
@@ -36,7 +36,7 @@ extension SmallScope.Invariants {
 
     static let leaderCompleteness = OfWorld(
         name: "leader completeness",
-        words: "What was committed in a term is in the log of the leader of each later one."
+        words: "An entry committed in a term is in the log of every later leader."
     ) { nodes, _, ghost in
         for place in nodes.indices where nodes[place].role == .leader && !nodes[place].isMidTurn {
             let leader = nodes[place]
@@ -55,8 +55,8 @@ extension SmallScope.Invariants {
     static let durableOnQuorum = OfWorld(
         name: "committed is durable",
         words:
-            "All that was ever committed is on the disks of a majority, always. Any two majorities share a "
-            + "node, so each election and each commit meets one that has it."
+            "Every committed entry is always on the disks of a majority. Any two majorities intersect, "
+            + "so every election and commit involves a node that has it."
     ) { nodes, _, ghost in
         guard ghost.ledgerCount > 0 else { return nil }
         var holders = 0
@@ -67,7 +67,7 @@ extension SmallScope.Invariants {
 
     static let matchIsDurable = OfWorld(
         name: "match is durable",
-        words: "What a leader takes for durable on a peer of its term is durable there, and the same."
+        words: "A peer in the leader's term has the leader's log on disk up to its match index."
     ) { nodes, _, _ in
         for place in nodes.indices where nodes[place].role == .leader && !nodes[place].isMidTurn {
             let leader = nodes[place]
@@ -78,8 +78,8 @@ extension SmallScope.Invariants {
                 if match > peer.durableLast
                     || !leader.log.agrees(with: peer.durableLog, after: first, upTo: match)
                 {
-                    return "node \(place + 1) takes \(leader.logText) up to \(match) for durable on node "
-                        + "\(other + 1)"
+                    return "node \(place + 1) with \(leader.logText) has match index \(match) for node "
+                        + "\(other + 1), which does not have those entries on disk"
                 }
             }
         }
@@ -88,7 +88,7 @@ extension SmallScope.Invariants {
 }
 
 extension SmallScope.Ghost {
-    /// The ledger as in `1 1c 2c`: each entry's term, with `c` for a command.
+    /// The committed log in the form `1 1c 2c`: each entry's term, with `c` for a command.
     var ledgerText: String {
         (1..<ledgerCount + 1).map { "\(ledger.term(at: $0))" + (ledger[$0] >> 5 == 1 ? "c" : "") }
             .joined(separator: " ")

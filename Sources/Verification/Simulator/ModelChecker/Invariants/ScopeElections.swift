@@ -6,8 +6,8 @@ import Primitives
 extension SmallScope.Invariants {
     static let monotony = OfStep(
         name: "never back",
-        words: "Term and commit index never go back while a node runs, and a crash takes it back no further "
-            + "than to what is on its disk; within a term a vote is not taken back or changed."
+        words: "Term and commit index never decrease while a node runs, and a crash reverts them only to "
+            + "their values on disk; a vote never changes within a term."
     ) { turn in
         let after = turn.member.raft
         let isCrash = turn.action.kind == .crash
@@ -29,13 +29,13 @@ extension SmallScope.Invariants {
         guard case .voteResponse(let response) = message.body, response.granted, !response.isPreVote,
             member.raft.role == .leader, member.raft.term == message.term
         else { return nil }
-        return "\(message) leaves the leader of that term"
+        return "\(message) is sent by the leader of that term"
     }
 
     static let voteForTheUpToDate = OfStep(
         name: "up-to-date vote",
-        words: "A node gives its vote, and its word that it would, only to a candidate whose log ends in a "
-            + "later term than its own, or in the same and no earlier."
+        words: "A node grants a vote or pre-vote only to a candidate whose log ends in a later term than "
+            + "its own, or in the same term and at least as far."
     ) { turn in
         guard let message = turn.message, case .voteRequest(let request) = message.body else { return nil }
         let own = turn.before.raft.lastPosition
@@ -43,7 +43,7 @@ extension SmallScope.Invariants {
             request.last.term > own.term
             || (request.last.term == own.term && request.last.index >= own.index)
         if isUpToDate { return nil }
-        // A vote of before may be repeated; it was for the same candidate.
+        // An earlier vote for the same candidate may be repeated.
         let isNewVote = turn.member.raft.vote == message.from && turn.before.raft.vote != message.from
         let isPromise = turn.said.contains { answer in
             if case .voteResponse(let response) = answer.body {
@@ -52,13 +52,13 @@ extension SmallScope.Invariants {
             return false
         }
         guard isNewVote && turn.member.raft.term == message.term || isPromise else { return nil }
-        return "the log that ends at \(own) is no reason to refuse \(message)"
+        return "\(message) is granted although the voter's log ends at \(own)"
     }
 
     static let preVoteChangesNothing = OfStep(
         name: "pre-vote without effect",
-        words: "The request for a pre-vote changes no term, vote, leader or log, writes nothing, and makes "
-            + "nobody more than a follower."
+        words: "A pre-vote request changes no term, vote, leader or log, writes nothing, and changes no "
+            + "role except to follower."
     ) { turn in
         guard let message = turn.message, case .voteRequest(let request) = message.body, request.isPreVote,
             !turn.before.isMidTurn
@@ -74,8 +74,7 @@ extension SmallScope.Invariants {
     static let electedByQuorum = OfWorld(
         name: "elected by a quorum",
         words:
-            "Of a majority it is on disk that they voted for the leader of the term, or that they have gone "
-            + "on to a later one."
+            "A majority has on disk either a vote for the leader of the term, or a later term."
     ) { nodes, changed, _ in
         let leader = nodes[changed]
         guard leader.role == .leader else { return nil }

@@ -2,27 +2,27 @@ import Consensus
 import Primitives
 
 extension SmallScope {
-    /// What must hold, as a list of checks in plain words and code. Three kinds: of a message as it leaves a
-    /// node, of a step of one node, and of a world. What a step means for the world's memory is judged where
-    /// it is remembered, in `Ledger.swift`.
+    /// The model checker's invariants, each with a description and a check. They apply to an outgoing
+    /// message, to one node's step, or to a global state. Checks that update the ghost state are in
+    /// `GhostInvariants.swift`.
     enum Invariants {
-        /// A check of a message that leaves `member`, whose disk is as it was at that moment.
+        /// A check of a message that `member` sends, given its disk at that moment.
         struct OfMessage: Sendable {
             let name: String
             let words: String
             let breach: @Sendable (Message, Member) -> String?
         }
 
-        /// A check of a step, with the node before and after it.
+        /// A check of one step, given the node before and after it.
         struct OfStep: Sendable {
             let name: String
             let words: String
             let breach: @Sendable (Turn) -> String?
         }
 
-        /// A check of a world in which one node has just changed; the others were checked before. In the
-        /// middle of a turn a node's owner has not been told everything, so its log is looked at when the
-        /// turn ends.
+        /// A check of a global state in which one node just changed; the others were checked earlier. In the
+        /// middle of a turn the node's host has not received all effects, so its log is checked when the turn
+        /// ends.
         struct OfWorld: Sendable {
             let name: String
             let words: String
@@ -69,7 +69,7 @@ extension SmallScope {
 }
 
 extension SmallScope {
-    /// The names of all invariants and what they say.
+    /// The names and descriptions of all invariants.
     public static var invariants: [(name: String, words: String)] {
         Invariants.ofMessages.map { ($0.name, $0.words) } + Invariants.ofSteps.map { ($0.name, $0.words) }
             + Invariants.ofWorlds.map { ($0.name, $0.words) } + Ghost.invariants

@@ -1,19 +1,22 @@
 import Consensus
 
-// What a step means for the memory of the world: elections, commitment and reads, judged as they are noted.
+// Ghost state updates for elections, commits and reads, with the invariants that they check.
 
 extension SmallScope.Ghost {
     static let invariants: [(name: String, words: String)] = [
         ("election safety", "At most one node is ever elected in a term."),
-        ("leaders commit", "What is committed is committed by a leader first; the others learn it from it."),
+        (
+            "leaders commit",
+            "An entry is first committed by a leader; other nodes learn of the commit from it."
+        ),
         (
             "fresh reads",
-            "A read is answered with an index that covers all that any node knew to be committed by then."
+            "A read index covers every entry that any node knew to be committed when the read began."
         ),
-        ("answered once", "No read is answered twice, or without having been asked."),
+        ("answered once", "No read is answered twice or without a request."),
     ]
 
-    /// `node`, counted from zero, has become leader.
+    /// Records that `node` (0-based) became leader.
     mutating func elected(_ node: Int, in term: Int) -> SmallScope.Breach? {
         let other = leader(of: term)
         if other != 0 && other != node + 1 {
@@ -24,8 +27,8 @@ extension SmallScope.Ghost {
         return nil
     }
 
-    /// The commit index of `node` has moved. What is not in the ledger yet is added, if the node leads; that
-    /// it agrees with what is, is a check of the world.
+    /// Records that the commit index of `node` advanced. Only a leader may extend the committed log. A
+    /// separate state check verifies that the logs agree.
     mutating func committed(_ node: Int, _ summary: SmallScope.Summary) -> SmallScope.Breach? {
         guard summary.commit > ledgerCount else { return nil }
         guard summary.role == .leader else {
@@ -39,11 +42,11 @@ extension SmallScope.Ghost {
         return nil
     }
 
-    /// A read was answered, or failed.
+    /// Records that a read completed or failed.
     mutating func answered(_ token: Int, _ index: Int?) -> SmallScope.Breach? {
         guard isOpen(token) else {
             return SmallScope.Breach(
-                invariant: "answered once", text: "read \(token) is answered and is not open")
+                invariant: "answered once", text: "read \(token) is answered but is not pending")
         }
         let known = ledgerCount(atStartOf: token)
         closeRead(token)

@@ -1,20 +1,20 @@
 import Consensus
 import Primitives
 
-// The log of one node, and that of two (thesis 3.5, 3.6).
+// Log invariants (thesis 3.5, 3.6).
 
 extension SmallScope.Invariants {
     static let logShape = OfStep(
         name: "log shape",
         words:
-            "The log has no gaps, its terms never fall and none is later than the node's, and the core knows "
-            + "the terms of just the entries that its owner has."
+            "The log has no gaps, its terms never decrease or exceed the node's term, and the core "
+            + "tracks exactly the entries that its host stores."
     ) { turn in
         let (raft, tape) = (turn.member.raft, turn.member.written)
-        // In the middle of a turn the owner has not been given the entries yet.
+        // In the middle of a turn, the host has not received the entries yet.
         if turn.member.isMidTurn { return nil }
         if raft.lastIndex != tape.lastIndex || raft.firstIndex != tape.base.index.next {
-            return "\(raft), but the owner has \(tape.base.index.next) to \(tape.lastIndex)"
+            return "\(raft), but the host stores \(tape.base.index.next) to \(tape.lastIndex)"
         }
         var last = tape.base
         for entry in tape.entries {
@@ -22,7 +22,7 @@ extension SmallScope.Invariants {
                 return "\(entry.index)@\(entry.term) follows \(last): \(raft)"
             }
             guard raft.term(at: entry.index) == entry.term else {
-                return "the owner has \(entry.index)@\(entry.term): \(raft)"
+                return "the host stores \(entry.index)@\(entry.term): \(raft)"
             }
             last = LogPosition(index: entry.index, term: entry.term)
         }
@@ -40,7 +40,7 @@ extension SmallScope.Invariants {
 
     static let committedStays = OfStep(
         name: "committed stays",
-        words: "What a node knows to be committed is never cut from its log or overwritten."
+        words: "An entry that a node knows to be committed is never truncated or overwritten."
     ) { turn in
         let kept =
             turn.action.kind == .crash
@@ -48,7 +48,7 @@ extension SmallScope.Invariants {
         return rewritten(turn, upTo: kept)
     }
 
-    /// Words about the first entry up to `last` that is no longer what it was, if there is one.
+    /// Describes the first entry up to `last` that changed, if any.
     private static func rewritten(_ turn: SmallScope.Turn, upTo last: LogIndex) -> String? {
         let (before, after) = (turn.before, turn.member)
         let source = turn.action.kind == .crash ? before.disk.tape.terms : nil
@@ -56,7 +56,7 @@ extension SmallScope.Invariants {
             let index = LogIndex(raw)
             let old = source?.term(at: index) ?? before.raft.term(at: index)
             guard let old, after.raft.term(at: index) != old else { continue }
-            return "entry \(index)@\(old) does not stay: \(before.raft) becomes \(after.raft)"
+            return "entry \(index)@\(old) is lost: \(before.raft) becomes \(after.raft)"
         }
         return nil
     }
@@ -83,8 +83,8 @@ extension SmallScope.Invariants {
     static let progressGrows = OfStep(
         name: "progress grows",
         words:
-            "As long as a node leads, what it takes for durable on a peer never shrinks, and what it sends "
-            + "next lies beyond that."
+            "While a node leads, each peer's match index never decreases and stays below its next "
+            + "index."
     ) { turn in
         let (before, after) = (turn.before.raft, turn.member.raft)
         guard after.role == .leader else { return nil }
@@ -100,7 +100,7 @@ extension SmallScope.Invariants {
 }
 
 extension SmallScope.Summary {
-    /// The log as in `[2] 1 1c 2c`: the base, and for each entry its term, with `c` for a command.
+    /// The log in the form `[2] 1 1c 2c`: the base index, then each entry's term, with `c` for a command.
     var logText: String {
         var text = "[\(base)]"
         for index in base + 1..<max(base, last) + 1 {

@@ -1,17 +1,17 @@
-// What a client does behind fences, and at barriers.
+// The workload for fenced writes and barriers.
 
 import Primitives
 import Store
 
 extension CoordinationClient {
-    /// A token that it was given: mostly the newest one, which may have ended all the same.
+    /// Returns a fencing token that the client was granted: usually the newest, which may still be stale.
     mutating func fence() -> Fence? {
         guard let last = fences.last else { return nil }
         if let mine = held.last, random.chance(600_000) { return Fence(mine.seat, token: mine.token) }
         return random.coin() ? last : random.pick(fences)
     }
 
-    /// A write behind fences, or a plain one if it has no token yet.
+    /// Returns a fenced write, or an unfenced one if the client has no token yet.
     mutating func fenced() -> Store.Operation {
         let operation: Store.Operation =
             switch random.below(10) {
@@ -31,7 +31,8 @@ extension CoordinationClient {
         return .fenced([fence, other], operation)
     }
 
-    /// Something that is done at a barrier. Each client is a member of its own; now and then it is another.
+    /// Returns a random barrier action. Each client usually uses its own member name, but sometimes another
+    /// client's.
     mutating func barrier() -> any Action {
         let (name, parties) = barrierName()
         switch random.below(20) {
@@ -48,7 +49,7 @@ extension CoordinationClient {
         }
     }
 
-    /// Leaves a barrier, and mostly waits for the others to leave.
+    /// Returns a request to leave a barrier, which usually waits for the others to leave.
     mutating func leave(_ barrier: String) -> LeaveBarrier {
         var leave = LeaveBarrier { $0.barrier = barrier }
         leave.member = member()
@@ -56,7 +57,6 @@ extension CoordinationClient {
         return leave
     }
 
-    /// An arrival at a barrier.
     mutating func arrival() -> ArriveAtBarrier {
         let (name, parties) = barrierName()
         var arrival = Arrival()

@@ -1,24 +1,24 @@
-// What a client does as a member of a group: it asks what it owns, works on that, and says that it has
-// stopped what it owns no more. There is one group, whose settings but for the strategy never change.
+// The workload for groups: a client polls its assignment and acknowledges revoked partitions. There is one
+// group, and only its strategy ever changes.
 
 import Store
 
-/// What a client knows of its own membership.
+/// A client's view of its own group membership.
 struct Membership: Sendable {
-    /// The last generation that it was told; nil if it is no member as far as it knows.
+    /// The last generation received; nil if the client believes that it is not a member.
     var generation: UInt64?
-    /// How many names it has had: one that it may still leave under is not used again.
+    /// The number of member names used so far. A name with a leave request possibly in flight is not reused.
     var names = 1
 }
 
 extension CoordinationClient {
-    /// The group.
+    /// The name of the group.
     static let group = "g"
-    /// For how long its members may go on with what they are to give up, in milliseconds.
+    /// How long members may keep a revoked partition, in milliseconds.
     static let revocationTime: Int64 = 1_500
     private static let partitions = 7
 
-    /// Something that is done with the group.
+    /// Returns a random group action.
     mutating func groupAction() -> any Action {
         guard work.membership.generation != nil else { return random.chance(250_000) ? configure() : join() }
         switch random.below(20) {
@@ -30,7 +30,7 @@ extension CoordinationClient {
         }
     }
 
-    /// Says that it has seen what it was told last, or asks what it owns now; both show that it is alive.
+    /// Acknowledges the last generation, or requests the current assignment. Both act as a heartbeat.
     private mutating func keepUp() -> any Action {
         guard let generation = work.membership.generation, random.coin() else { return join() }
         return SyncGroup { ($0.group, $0.worker, $0.generation) = (Self.group, memberName, generation) }
@@ -49,7 +49,7 @@ extension CoordinationClient {
 
     private var memberName: String { "c\(client).\(work.membership.names)" }
 
-    /// Remembers what it was told of its membership.
+    /// Records the outcome of a group action.
     mutating func learn(_ outcome: GroupOutcome) {
         switch outcome {
         case .joined(let assignment, _, _):
@@ -61,7 +61,7 @@ extension CoordinationClient {
         }
     }
 
-    /// Remembers why nothing came of what it asked.
+    /// Records the rejection of a group action.
     mutating func learn(_ refusal: GroupRefusal) {
         switch refusal {
         case .notFound: follow(with: configure())
@@ -71,7 +71,8 @@ extension CoordinationClient {
         }
     }
 
-    /// It does not know whether it has left: it may yet, so from now on it is another member.
+    /// Switches to a new member name after a leave request with an unknown outcome, which may still take
+    /// effect.
     mutating func loseName() { work.membership.names += 1 }
 
     private mutating func follow(with action: any Action) { followUp = .say(.act(action)) }

@@ -1,8 +1,8 @@
-// What a client does with jobs: it begins some, and works on the parts of the newest one that runs.
+// The workload for jobs: a client starts jobs, and works on the parts of the newest running one.
 
 import Store
 
-/// A part of a job that a client was given.
+/// A part of a job that a client has claimed.
 struct HeldPart: Sendable {
     var job: JobID
     var part: UInt32
@@ -10,14 +10,14 @@ struct HeldPart: Sendable {
 }
 
 extension CoordinationClient {
-    /// Something that is done with jobs.
+    /// Returns a random job command.
     mutating func jobAction() -> any JobAction {
         if !work.parts.isEmpty, random.chance(550_000) { return workOnPart() }
         guard let job = work.job, !random.chance(80_000) else { return BeginJob(newJob()) }
         return random.chance(30_000) ? CancelJob(job) : ClaimPart(job, worker: "w\(client)")
     }
 
-    /// Goes on with the part that it was given last, or with one that it may have lost since.
+    /// Continues with the last claimed part, or with an older one whose claim may have expired.
     mutating func workOnPart() -> any JobAction {
         guard let last = work.parts.last else { return BeginJob(newJob()) }
         let held = random.chance(200_000) ? random.pick(work.parts) : last
@@ -47,7 +47,7 @@ extension CoordinationClient {
         return job
     }
 
-    /// Remembers what it was told of jobs.
+    /// Records the outcome of a job command.
     mutating func learn(_ outcome: JobOutcome) {
         switch outcome {
         case .begun(let job, _):
@@ -60,7 +60,7 @@ extension CoordinationClient {
         }
     }
 
-    /// Looks which job runs, as a node shows it, which may be behind.
+    /// Finds a running job in a node's state, which may be stale.
     mutating func readJobs(_ keyspace: borrowing Keyspace) {
         work.job = keyspace.jobs(limit: .max).last(where: \.isRunning)?.id
     }

@@ -1,15 +1,15 @@
-// What a client does with logged messages: it has an inbox, which others may read as well.
+// The workload for logged messages. Each client has an inbox, which other clients may also read.
 
 import Primitives
 import Store
 
 extension CoordinationClient {
-    /// The inboxes that there are: of participants, and of a node.
+    /// All inboxes: those of the participants and that of one node.
     static let inboxes = participants + [node]
     static let participants = ["p0", "p1", "p2"]
     private static let node = "n1"
 
-    /// Something that is done with participants and their messages.
+    /// Returns a random command for participants and their messages.
     mutating func participate() -> any ParticipantAction {
         switch random.below(20) {
         case 0...5:
@@ -25,7 +25,7 @@ extension CoordinationClient {
         random.chance(800_000) ? Self.participants[client % 3] : random.pick(Self.participants)
     }
 
-    /// A message for one or two inboxes.
+    /// Returns a message for one or two inboxes.
     private mutating func send() -> any ParticipantAction {
         let names = Set([random.pick(Self.inboxes), random.pick(Self.inboxes)]).sorted()
         return SendLoggedMessage(
@@ -35,14 +35,14 @@ extension CoordinationClient {
                 body: Array(name().utf8), timeToLive: longSpan()))
     }
 
-    /// Takes out what it has seen, or one of it. Now and then it does so again.
+    /// Removes one or all of the messages that the client has seen, and sometimes repeats the removal.
     mutating func take() -> (any ParticipantAction)? {
         guard let seen = work.seen else { return nil }
         if !random.chance(250_000) { work.seen = nil }
         return AcknowledgeInbox(inbox: seen.inbox, random.coin() ? seen.numbers : [random.pick(seen.numbers)])
     }
 
-    /// Looks into an inbox as a node shows it, which may be behind.
+    /// Reads an inbox from a node's state, which may be stale.
     mutating func read(_ keyspace: borrowing Keyspace) {
         let name = random.chance(200_000) ? Self.node : inbox()
         let numbers = keyspace.loggedMessages(in: name, limit: 4) { _ in true }.map(\.number)

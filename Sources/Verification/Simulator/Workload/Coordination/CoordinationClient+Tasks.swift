@@ -1,25 +1,25 @@
-// What a client does with tasks: it adds them, and works on those of others.
+// The workload for tasks: a client adds tasks, and works on those of other clients.
 
 import Primitives
 import Store
 
-/// What a client knows of work and of the messages for it; of each the newest last.
+/// A client's knowledge of tasks, jobs, messages and its group. Lists have the newest element last.
 struct WorkMemory: Sendable {
-    /// Tasks that it has heard of.
+    /// The tasks that the client knows of.
     var tasks: [TaskID] = []
-    /// Claims that it was given: it goes on with old ones, too.
+    /// The client's claims, including old ones, which it also uses.
     var claims: [(task: TaskID, token: UInt64)] = []
-    /// Messages that it has seen in an inbox.
+    /// The messages that the client has seen in an inbox.
     var seen: (inbox: String, numbers: [UInt64])?
-    /// A job that runs, as far as it knows.
+    /// A job that the client believes to be running.
     var job: JobID?
-    /// Parts of jobs that it was given: it goes on with old ones, too.
+    /// The job parts that the client has claimed, including old ones, which it also uses.
     var parts: [HeldPart] = []
     var membership = Membership()
 }
 
 extension CoordinationClient {
-    /// Something that is done with tasks.
+    /// Returns a random task command.
     mutating func task() -> any TaskAction {
         if !work.claims.isEmpty, random.chance(350_000) { return goOn() }
         switch random.below(20) {
@@ -35,13 +35,13 @@ extension CoordinationClient {
         }
     }
 
-    /// Goes on with the task that it was given last, or with one that it may have lost since.
+    /// Continues with the last claimed task, or with an older one whose claim may have expired.
     mutating func goOn() -> any TaskAction {
         guard let last = work.claims.last else { return claimTasks() }
         let (task, token) = random.chance(250_000) ? random.pick(work.claims) : last
         let place = random.below(20)
         if place < 6 {
-            // It comes back to it.
+            // Return to this task soon.
             followUp = .goOn
             return place == 0
                 ? ReportTaskProgress(task, token: token, Array(name().utf8))
@@ -62,7 +62,7 @@ extension CoordinationClient {
         if random.chance(200_000) { task.priority = 1 }
         if random.chance(150_000) { task.start = .after(span()) }
         if random.chance(300_000), !work.tasks.isEmpty {
-            // Of the two newest neither is likely to be finished.
+            // The two newest tasks are probably both unfinished.
             let others =
                 random.coin()
                 ? Array(work.tasks.suffix(2)) : [random.pick(work.tasks), random.pick(work.tasks)]
@@ -82,7 +82,7 @@ extension CoordinationClient {
         random.chance(800_000) ? "w\(client)" : "w\(random.below(3))"
     }
 
-    /// Remembers what it was told of tasks.
+    /// Records the outcome of a task command.
     mutating func learn(_ outcome: TaskOutcome) {
         switch outcome {
         case .added(let id, _, _):
@@ -91,7 +91,7 @@ extension CoordinationClient {
         case .claimed(let tasks):
             for task in tasks { Self.note((task.id, task.token), in: &work.claims) }
             guard !tasks.isEmpty, random.chance(800_000) else { return }
-            // Some want more before they have done anything.
+            // Sometimes claim more tasks before working on any.
             followUp = random.chance(250_000) ? .say(.act(claimTasks())) : .goOn
         case .registered:
             if random.chance(700_000) { followUp = .say(.act(claimTasks())) }

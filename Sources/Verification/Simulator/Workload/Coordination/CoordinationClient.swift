@@ -1,60 +1,61 @@
 import Primitives
 import Store
 
-/// What a client does with leases, locks, queues, tasks and idempotency keys, and what it remembers of them.
-/// It draws from a stream of its own.
+/// Generates a client's requests for leases, locks, queues, tasks and idempotency keys, and tracks their
+/// outcomes. It has its own random stream.
 struct CoordinationClient: Sendable {
-    /// A write, with the idempotency key under which it is asked for.
+    /// A write with its optional idempotency key.
     struct Asked: Sendable {
         var operation: Store.Operation
         var once: OnceKey?
     }
 
-    /// What a client does soon after what it was told.
+    /// A request that a client sends soon after a response.
     enum FollowUp: Sendable {
-        /// It writes behind a fence.
+        /// Send a fenced write.
         case write
-        /// It leaves the barrier with this name.
+        /// Leave the barrier with this name.
         case leave(String)
-        /// It gives back what it has written with, though the write may still be on its way.
+        /// Release the lock that fenced a write, although the write may still be in flight.
         case release(Fence)
-        /// It goes on with a task that it was given.
+        /// Continue with a claimed task.
         case goOn
-        /// It goes on with a part of a job that it was given.
+        /// Continue with a claimed job part.
         case workOnPart
-        /// It says this, perhaps once more, since it may not have been heard.
+        /// Send this operation, which may be a retry after an unknown outcome.
         case say(Store.Operation)
-        /// It takes out the messages that it has seen.
+        /// Remove the messages that the client has seen.
         case take
     }
 
-    /// Keys that this client uses begin with this; no other key does, so that histories can leave them out.
+    /// The first byte of all keys that this client uses. No other key begins with it, so histories can
+    /// exclude them.
     static let keyStart = UInt8(ascii: "x")
-    /// A number that they count with.
+    /// The key of the shared counter.
     static let counter = [keyStart] + Array("n".utf8)
 
     let client: Int
     private let plan: CoordinationPlan
     var random: SeededGenerator
     private var counter = 0
-    /// What it was told to hold, the newest last.
+    /// The locks that the client believes it holds, newest last.
     private(set) var held: [(seat: SeatName, token: UInt64)] = []
-    /// What it was ever told to hold, likewise, as fences: it writes with old ones, too.
+    /// The fencing tokens recently granted, newest last. The client also writes with stale ones.
     private(set) var fences: [Fence] = []
-    /// What it has received, likewise.
+    /// The receipts of received messages, newest last.
     private var receipts: [(queue: String, receipt: Receipt)] = []
-    /// What it has asked for under an idempotency key, likewise.
+    /// The requests sent with an idempotency key, newest last.
     private var sent: [Asked] = []
-    /// What it is to ask for once more, since it does not know what came of it.
+    /// The request to retry, because it was rejected or its outcome is unknown.
     private var again: Asked?
-    /// What it has been let into something for.
+    /// The follow-up to the last response.
     var followUp: FollowUp?
     var work = WorkMemory()
-    /// Requests of which it does not know what came of them.
+    /// The requests whose outcome is unknown.
     private var lost: [RequestID] = []
-    /// Whether it is to cancel the last of them.
+    /// Whether the client should cancel the last request with an unknown outcome.
     private var isToCancel = false
-    /// Whether it does not wait for what it has asked for.
+    /// Whether the client gives up early on its current request.
     private var isHasty = false
 
     init(client: Int, plan: CoordinationPlan, seed: UInt64) {
@@ -63,7 +64,7 @@ struct CoordinationClient: Sendable {
         random = SeededGenerator(seed: seed)
     }
 
-    /// Its next write, if that is one of these.
+    /// Returns the next write, or nil if it should be an ordinary key-value write.
     mutating func next() -> Asked? {
         guard plan.share > 0 else { return nil }
         if let asked = nextAtOnce() { return asked }
@@ -71,7 +72,7 @@ struct CoordinationClient: Sendable {
         let isInFocus = plan.focus != nil && random.chance(600_000)
         switch isInFocus ? plan.focus ?? .leases : random.pick(Self.topics) {
         case .leases: return Asked(operation: random.chance(650_000) ? lease() : leasedPut())
-        // Things are held under leases.
+        // Locks need leases, so create some.
         case .seats:
             return Asked(operation: random.chance(200_000) ? lease() : .act(seat()))
         case .queues: return Asked(operation: .act(queue()))
@@ -88,16 +89,16 @@ struct CoordinationClient: Sendable {
         }
     }
 
-    /// Each as often as clients do something about it.
+    /// The topics, each repeated according to its weight.
     private static let topics: [CoordinationTopic] = [
         (CoordinationTopic.leases, 6), (.seats, 7), (.queues, 5), (.outcomes, 6), (.fences, 3),
         (.barriers, 4), (.tasks, 6), (.messages, 2), (.groups, 2), (.jobs, 2),
     ].flatMap { Array(repeating: $0, count: $1) }
 
-    /// Whether there is something that it does soon, and before anything else.
+    /// Whether the client has a request to send soon, before any other.
     var isInHurry: Bool { isToCancel || again != nil || followUp != nil }
 
-    /// What it has to do before anything else, if that is so.
+    /// Returns the request that must be sent before any other, if there is one.
     mutating func nextAtOnce() -> Asked? {
         if isToCancel, let request = lost.last {
             isToCancel = false
@@ -121,13 +122,13 @@ struct CoordinationClient: Sendable {
         }
     }
 
-    /// How long its node is to try, if this client turns away long before: what is asked for so is cancelled,
-    /// and may come to the log long after that.
+    /// Decides whether the client gives up on this write early, and if so returns a long node timeout and a
+    /// short client timeout. The client then cancels the write, which may reach the log much later.
     mutating func haste(with action: ClientAction) -> (timeout: Instant.Span, givesUp: Instant.Span)? {
         isHasty = false
         guard plan.haste > 0, case .write(let operation, _) = action else { return nil }
         if case .coordinate(.cancel) = operation { return nil }
-        // A late write behind a fence is what fences are for.
+        // Late writes are what fencing tokens protect against, so make them more likely.
         let isFenced = if case .fenced = operation { true } else { false }
         isHasty = plan.share > 0 && random.below(1000) < plan.haste * (isFenced ? 4 : 1)
         guard isHasty else { return nil }
@@ -136,10 +137,10 @@ struct CoordinationClient: Sendable {
         )
     }
 
-    /// Whether another node may be asked to propose its next write.
+    /// Decides whether the next write may be forwarded to another node.
     mutating func forwards(unforwarded: Int) -> Bool { random.below(100) >= unforwarded }
 
-    /// Remembers what it was told of a write.
+    /// Records the outcome of a write.
     mutating func learn(_ asked: Asked, _ outcome: ClientOutcome) {
         switch outcome {
         case .written(let outcome): learn(asked, outcome)
@@ -150,13 +151,13 @@ struct CoordinationClient: Sendable {
         }
     }
 
-    /// Remembers a write, of whatever kind, of which it does not know what came of it.
+    /// Records a write of any kind whose outcome is unknown.
     mutating func note(lost request: RequestID) {
         Self.note(request, in: &lost)
         isToCancel = isHasty || plan.share > 0 && random.chance(250_000)
     }
 
-    /// It does not know what came of what it asked for without a key.
+    /// Chooses a follow-up for a write without an idempotency key whose outcome is unknown.
     private mutating func wonder(about operation: Store.Operation) {
         switch operation {
         case .coordinate(.act(let action)) where action.value is ArriveAtBarrier && random.chance(600_000):
@@ -211,13 +212,13 @@ struct CoordinationClient: Sendable {
         if list.count > 6 { list.removeFirst() }
     }
 
-    // MARK: - What it asks
+    // MARK: - Generating requests
 
     mutating func span() -> Int64 {
         random.magnitude(.milliseconds(100), plan.longest).milliseconds
     }
 
-    /// A span that is the longest as often as not.
+    /// Returns the maximum duration half of the time, and otherwise a random one.
     mutating func longSpan() -> Int64 { random.coin() ? longestSpan : span() }
 
     var longestSpan: Int64 { plan.longest.milliseconds }
@@ -349,7 +350,7 @@ struct CoordinationClient: Sendable {
     private mutating func once() -> Asked {
         if let last = sent.last, random.chance(400_000) {
             var asked = random.chance(300_000) ? random.pick(sent) : last
-            // Another request under the same key must be refused.
+            // A different request with the same key must be rejected.
             if random.chance(100_000) { asked.once?.fingerprint ^= 1 }
             return asked
         }
@@ -377,14 +378,14 @@ struct CoordinationClient: Sendable {
         if let request = lost.last, random.chance(600_000) {
             return .id(random.chance(800_000) ? request : random.pick(lost))
         }
-        // Under a key that is used soon, has been used, or never will be.
+        // Cancel by an idempotency key that is about to be retried or was already used.
         guard let key = (random.chance(300_000) ? again : sent.last)?.once?.key else { return nil }
         return .key(key, principal: "")
     }
 }
 
 extension OperationRecord {
-    /// Whether it is about what histories know nothing of.
+    /// Whether the operation is excluded from the recorded history.
     var isApart: Bool {
         guard case .write(let operation, _) = action else { return false }
         switch operation {

@@ -1,34 +1,35 @@
 public import Primitives
 
-/// What clients do besides reading and writing keys.
+/// The features that clients use besides reading and writing keys.
 enum CoordinationTopic: String, Sendable, CaseIterable {
     case leases, seats, queues, outcomes, fences, barriers, tasks, messages, groups, jobs
 }
 
-/// How much clients use leases, locks, queues and the like. There are few of each, so that clients meet.
+/// How much clients use leases, locks, queues and similar features. There are only a few of each, so that
+/// clients contend.
 public struct CoordinationPlan: Sendable, CustomStringConvertible {
-    /// Of a thousand writes, how many are about them.
+    /// The number of writes per thousand that use these features.
     public internal(set) var share = 0
-    /// How many locks there are.
+    /// The number of locks.
     public internal(set) var locks = 1
-    /// How many leases have a name of their own.
+    /// The number of named leases.
     public internal(set) var leases = 1
-    /// How many queues there are, besides that of the dead.
+    /// The number of queues, not counting the dead-letter queue.
     public internal(set) var queues = 1
-    /// Of a thousand writes, how many are given up soon, and cancelled.
+    /// The number of writes per thousand that clients give up early and cancel.
     public internal(set) var haste = 0
-    /// What most of it is about: who does a little of everything hardly ever meets others, so some runs leave
-    /// most things out (swarm testing: Groce et al., ISSTA 2012).
+    /// The topic of most requests. Clients that spread over all topics rarely contend, so some runs focus on
+    /// one (swarm testing: Groce et al., ISSTA 2012).
     var focus: CoordinationTopic?
-    /// No lease, wait or visibility is longer.
+    /// The maximum duration of a lease, wait or visibility timeout.
     public internal(set) var longest = Instant.Span.seconds(4)
 
-    /// A line for people.
+    /// A one-line description.
     public var description: String {
         share == 0
             ? "none"
-            : "\(share) of a thousand writes, \(locks) locks, \(leases) leases, \(queues) queues, at most "
-                + "\(longest.milliseconds) ms, \(haste) of a thousand cancelled soon"
+            : "\(share) per thousand writes, \(locks) locks, \(leases) leases, \(queues) queues, at "
+                + "most \(longest.milliseconds) ms, \(haste) per thousand cancelled early"
                 + (focus.map { ", mostly \($0)" } ?? "")
     }
 }

@@ -1,19 +1,19 @@
-// Histories know of keys, and whoever judges them must know where every revision comes from. Some are made by
-// leases that end and by other things that they know nothing of: those are found in the nodes' own events.
+// The history checkers must know the origin of every revision. Some revisions come from lease expiry and
+// other operations that histories do not record, so those are collected from the nodes' change events.
 
 import Linearizability
 import Primitives
 import Store
 
-/// The revisions that were made by what is no part of the history.
+/// The revisions created by operations outside the recorded history.
 struct OtherRevisions: Sendable {
-    /// Each, and when the first node had applied it.
+    /// Each revision, with the time when the first node applied it.
     private(set) var found: [(revision: Revision, at: Int64)] = []
-    /// Whether all of them are known: a node may drop events in the very turn in which it makes them.
+    /// Whether all such revisions are known. A node may compact events in the same turn that creates them.
     private(set) var isComplete = true
     private var known = Revision(1)
 
-    /// A node has come to this state.
+    /// Records the new revisions in a node's state.
     mutating func note(_ keyspace: borrowing Keyspace, at time: Int64) {
         guard keyspace.revision > known else { return }
         switch keyspace.changePlaces(from: known.next) {
@@ -30,7 +30,7 @@ struct OtherRevisions: Sendable {
         known = keyspace.revision
     }
 
-    /// As writes of keys that nobody reads.
+    /// The revisions as writes to keys that no client reads.
     var recorded: [HistoryOperation] {
         found.map { revision, time in
             let number = 1_000_000 + Int(revision.rawValue)

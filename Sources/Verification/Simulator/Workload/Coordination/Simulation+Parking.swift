@@ -1,4 +1,4 @@
-// What a node does with requests that wait in the replicated state, as the node loop of production does it.
+// Handles requests that wait in the replicated state, as the production event loop does.
 
 import NodeCore
 import Primitives
@@ -6,16 +6,17 @@ import Replication
 import Store
 
 extension Simulation {
-    /// Stands for a write that no client waits for.
+    /// The token of a write that no client is waiting for.
     static var unattended: UInt64 { .max }
 
-    /// The command of a request was applied, or what it waited for has happened.
+    /// Handles the outcome of a request whose command was applied or whose wait has ended.
     func finish(_ token: UInt64, _ id: RequestID, _ outcome: Outcome, _ node: SimulatedNode) {
         guard token != Self.unattended else { return }
         let number = Int(token)
         if operations[number].returned != nil {
             node.open.removeAll { $0 == Int32(number) }
-            // The client is gone: it must not hold anything, unless it has a key to come back with.
+            // The client has disconnected, so release what it acquired, unless it can retry with an
+            // idempotency key.
             if operations[number].once == nil,
                 let event = abandonment(of: id, node, node.clock.now(time), node.clock.wall(time))
             {
@@ -30,13 +31,13 @@ extension Simulation {
         }
     }
 
-    /// A client waits for the end of a request that waits in the state: its own, or the one that it repeats.
+    /// Makes a client wait for a request in the replicated state: its own, or the original of its retry.
     private func park(_ number: Int, under id: RequestID, _ node: SimulatedNode) {
         operations[number].waitsWith = id
         node.parked[id, default: []].append(UInt64(number))
     }
 
-    /// A request that waited has come to its end.
+    /// Completes the operations parked under a request whose wait has ended.
     func settle(_ id: RequestID, _ outcome: Outcome, _ node: SimulatedNode) {
         guard !node.parked.isEmpty, let tokens = node.parked.removeValue(forKey: id) else { return }
         for token in tokens {
@@ -45,7 +46,8 @@ extension Simulation {
         }
     }
 
-    /// A snapshot took the place of the state: what was told meanwhile was not heard here.
+    /// Rechecks the parked requests after a snapshot replaced the state, because this node missed the
+    /// outcomes in between.
     func lookAgain(_ node: SimulatedNode) {
         for (id, _) in node.parked.sorted(by: { $0.value[0] < $1.value[0] }) {
             switch node.core?.replica.keyspace.seatOutcome(of: id) {
@@ -53,13 +55,14 @@ extension Simulation {
             case .granted(let grant): settle(id, .coordinated(.seat(.granted(grant))), node)
             default:
                 for token in node.parked.removeValue(forKey: id) ?? [] {
-                    answer(call: token, .unknown("it waited while the state was replaced"), node)
+                    answer(
+                        call: token, .unknown("the state was replaced while the request was waiting"), node)
                 }
             }
         }
     }
 
-    /// A client does not wait any more; its node sees the connection closed.
+    /// Closes the connection of a client that has stopped waiting.
     func hangUp(_ number: Int) {
         let operation = operations[number]
         let node = nodes[operation.node]
@@ -69,8 +72,8 @@ extension Simulation {
         deliver(.gone(operation: Int32(number)), to: node)
     }
 
-    /// The node loop learns that a client is gone which waited in the state. Answers what to step, if
-    /// anything: with a key the place is kept, since the client may come back.
+    /// Handles the disconnection of a parked client. Returns the event for the node, if any. A request with
+    /// an idempotency key keeps its position, because the client may retry.
     func take(
         gone number: Int, _ node: SimulatedNode, _ own: Instant, _ wall: WallTime
     ) -> NodeEvent? {
@@ -82,7 +85,8 @@ extension Simulation {
         return operations[number].once == nil ? abandonment(of: id, node, own, wall) : nil
     }
 
-    /// Gives up what a request waits for or holds; nil if that is nothing.
+    /// Returns the write that abandons a request's wait or releases what it holds, or nil if there is nothing
+    /// to abandon.
     private func abandonment(
         of id: RequestID, _ node: SimulatedNode, _ own: Instant, _ wall: WallTime
     ) -> NodeEvent? {
@@ -95,7 +99,7 @@ extension Simulation {
 }
 
 extension SimulatedNode {
-    /// The id of the next request that this node takes.
+    /// Returns the id for the next request that this node accepts.
     func nextRequestID(_ wall: WallTime) -> RequestID {
         requestCounter += 1
         return RequestID(
