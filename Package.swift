@@ -1,10 +1,10 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// Imports point only downwards; the layers, from the vocabulary up, are explained in
-// .github/CONTRIBUTING.md. Checked by `--explicit-target-dependency-import-check error`.
+// Imports point only to lower layers, which .github/CONTRIBUTING.md explains. Checked by
+// `--explicit-target-dependency-import-check error`.
 
-/// Settings of every target.
+/// Settings shared by all targets.
 let common: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
@@ -12,14 +12,15 @@ let common: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
-/// Settings of targets that do no I/O: whatever is unsafe must say so.
+/// Settings for targets that do no I/O: unsafe code must be marked.
 let pure: [SwiftSetting] = common + [.strictMemorySafety()]
 
-/// Settings of targets whose speed nobody feels: optimised, they take almost four times as long to build.
+/// Settings for targets that are not performance-sensitive: with optimization they take almost four times as
+/// long to build.
 let cold: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
-/// Settings of the simulator, which would spend a fourteenth of its time on asking whether its objects are in
-/// use twice. It has one thread, and debug builds do ask.
+/// Settings for the simulator, which would spend about 7% of its time on exclusivity checks. It is
+/// single-threaded, and debug builds keep the checks.
 let lone: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
@@ -27,7 +28,7 @@ let lone: [SwiftSetting] = [
 let log = Target.Dependency.product(name: "Logging", package: "swift-log")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
-/// A target by its folder below `Sources`.
+/// Declares a library target by its directory below `Sources`.
 func target(
     _ folder: String, _ dependencies: [Target.Dependency] = [], _ settings: [SwiftSetting] = common,
     exclude: [String] = []
@@ -37,14 +38,14 @@ func target(
         swiftSettings: settings)
 }
 
-/// A program by its folder below `Sources`.
+/// Declares an executable target by its directory below `Sources`.
 func program(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
         name: lastName(of: folder), dependencies: dependencies, path: "Sources/\(folder)",
         swiftSettings: common)
 }
 
-/// The tests of a target, with what else they use.
+/// Declares the test target of `tested`, with its additional dependencies.
 func tests(
     _ tested: String, _ others: [Target.Dependency] = ["Primitives"], exclude: [String] = []
 ) -> Target {
@@ -67,12 +68,12 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
     ],
     targets: [
-        // Vocabulary
+        // Basic types
         target("Core/Primitives", ["CChecksum"], pure),
         target("Core/CChecksum"),
         target("Core/CMemory"),
 
-        // Protocols: values that are told what happened and say what to do
+        // Protocols: state machines that receive events and return effects
         target("Core/Clocks", ["Primitives"], pure),
         target("Core/Links", ["Primitives"], pure),
         target("Core/Gossip", ["Primitives"], pure),
@@ -84,14 +85,14 @@ let package = Package(
         target("Core/Store", ["Primitives", "CMemory"], pure),
         target("Core/WAL", ["Primitives", "Consensus"], pure),
 
-        // Replica: one node's replicated half, and the form of what it tells its peers
+        // A node's replicated state and the peer wire format
         target("Core/Replication", ["Primitives", "Consensus", "Store"], pure),
         target("Core/Wire", ["Primitives", "Clocks", "JSON", "Consensus", "Replication"], pure),
         target("Core/NodeCore", ["Primitives", "Consensus", "Store", "WAL", "Replication", "Wire"], pure),
         target("Core/WatchProtocol", ["Primitives", "JSON", "Store"], pure),
         target("Core/Watches", ["Primitives", "JSON", "Store", "WatchProtocol"], pure),
 
-        // The outside world
+        // Operating system and third-party libraries
         target("Server/CPlatform"),
         target("Server/Platform", ["Primitives", "CPlatform"]),
         .systemLibrary(
@@ -151,7 +152,7 @@ let package = Package(
                 arguments, log, "NodeRuntime", "TLS",
             ]),
 
-        // Laboratory: the same values under virtual time, and judges of what clients saw
+        // Verification: the same state machines in virtual time, and checkers of client histories
         target("Verification/Linearizability", ["Primitives", "JSON"], pure),
         target(
             "Verification/Simulator",

@@ -5,7 +5,7 @@ import Testing
 @testable import API
 
 struct AcceptTests {
-    /// Whether a client would rather have text than JSON.
+    /// Whether a client prefers text to JSON.
     @Test(arguments: [
         ("text/plain", true), ("application/json, text/plain, */*", false), ("text/plain, */*", true),
         ("text/plain;q=0", false), ("application/json;q=0.5, text/plain;q=0.75", true),

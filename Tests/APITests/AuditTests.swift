@@ -1,4 +1,5 @@
-// What is written down of requests: which of them, what they were about, and never what is secret.
+// Tests of the audit log: which requests are recorded, which resources they name, and that secrets never
+// appear.
 
 import API
 import HTTP

@@ -8,13 +8,13 @@ import Testing
 @Suite struct `Barriers` {
     @Test func `say what a word can be that is none`() {
         for (target, words) in [
-            ("/barriers/b?parties=2&generations=x", "generations is one of cyclic, once, not 'x'"),
-            ("/groups/g?strategy=x", "strategy is one of consistent_hash, round_robin, sticky, not 'x'"),
+            ("/barriers/b?parties=2&generations=x", "generations must be one of cyclic, once, not 'x'"),
+            ("/groups/g?strategy=x", "strategy must be one of consistent_hash, round_robin, sticky, not 'x'"),
         ] {
             #expect(immediate(.put, target)?.json["detail"]?.string == words)
         }
         let short = immediate(.post, "/groups/g/join?worker=a&ttl=1ms")?.json["detail"]?.string
-        #expect(short == "ttl is from 1s to 24h, not '1ms'")
+        #expect(short == "ttl must be from 1s to 24h, not '1ms'")
     }
 
     @Test func `release all parties with their place in the order of arrival`() throws {

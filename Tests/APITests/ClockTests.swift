@@ -8,7 +8,7 @@ import Testing
 @Suite struct ClockTests {
     private static let wall = WallTime(milliseconds: 1_795_344_753_120)
 
-    /// What a node whose clocks are these says.
+    /// Returns the response of a node with these clocks.
     private static func answer(
         _ method: HTTP.Method, _ target: String, _ body: String? = nil, _ clocks: inout ProcessClocks,
         errorBound: Instant.Span? = nil

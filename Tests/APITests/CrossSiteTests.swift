@@ -1,4 +1,4 @@
-// What is decided before a request is carried out: which site sent it, and whether its body may be parsed.
+// Tests of the checks before a request is executed: which site sent it, and whether its body may be parsed.
 
 import API
 import HTTP
@@ -37,7 +37,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
                 "/leases/{id}/hold", "/inbox/{participant}", "/inbox/{participant}/stream", "/snapshots/{id}",
                 "/verify",
             ])
-        // The route table says the same in other words.
+        // Cross-check against the permissions in the route table.
         for entry in RouteEntry.all where entry.method == .get {
             guard case .right(let right, _, _) = entry.demand, right == .write || right == .acquire else {
                 continue
@@ -73,7 +73,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
         for var request in try exampleRequests() where !request.method.isSafe {
             request.body = Array("{".utf8)
             let (plan, route) = api.planAndRoute(for: request, defersBody: true)
-            // The body of a key is its value.
+            // The body of a key request is its value and is never parsed.
             if route?.entry.pattern == "/kv/{key...}" { continue }
             if case .deferred = plan { count += 1 } else { Issue.record("\(route?.entry.name ?? "")") }
         }

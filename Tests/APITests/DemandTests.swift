@@ -1,4 +1,4 @@
-// What each route needs of whoever sends a request, held to the examples of the interface's description.
+// Tests of each route's required permissions, using the examples in the OpenAPI document.
 
 import API
 import HTTP
@@ -7,7 +7,7 @@ import Primitives
 import Store
 import Testing
 
-/// The requests of the interface's description.
+/// Returns the example requests in the OpenAPI document.
 func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Request] {
     let document = try JSONValue(parsing: documentOnDisk())
     return try #require(document["paths"]?.members).flatMap { path in
@@ -25,7 +25,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
 }
 
 @Suite struct `Demands` {
-    /// Everything else needs to know who asks.
+    /// The public routes. All others require authentication.
     static let open = [
         "specifications", "specification", "livez", "livezCheck", "readyz", "readyzCheck", "startupz",
         "startupzCheck", "health", "metrics", "root", "help", "helpTopic", "problems", "problem", "openAPI",
@@ -180,7 +180,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         let refused = api.problem(.unauthenticated, context: fixture.context)
         #expect(refused.status == 401)
         #expect(try challenges(of: refused) == [#"Bearer realm="parley""#, #"Basic realm="parley""#])
-        // A page's script asks for the password itself; for Basic the browser would ask before it.
+        // A script prompts for the password itself; a Basic challenge would make the browser prompt first.
         var traits = RequestTraits()
         traits.flags.insert(.isByScript)
         let forScript = api.problem(.unauthenticated, traits: traits, context: fixture.context)

@@ -81,7 +81,7 @@ private struct Surprise: Error {}
         var short = try #require(events.event(id))
         short.body = Array(short.body.prefix(EventStamp.byteCount - 1))
         #expect(EventStamp.open(short) == nil)
-        // Times that no calendar has would stop who shows them.
+        // Out-of-range times would crash the code that formats them.
         for wall in [Int64.min, -1, 253_402_300_800_000, .max] {
             var odd = try #require(events.event(id))
             let stamp = Stamp(lamport: 1, hybrid: HybridTime(WallTime(milliseconds: wall)))

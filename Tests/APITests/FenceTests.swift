@@ -1,4 +1,4 @@
-// Fences: what is understood, and what is answered.
+// Tests of fences: request parsing and responses.
 
 import API
 import HTTP
@@ -103,7 +103,7 @@ import Testing
         _ = try fixture.answer(.post, "/locks/x%2Fy/release?token=\(first)")
         let free = try fixture.answer(.put, "/kv/k", ["Parley-Fence": "x%2Fy=\(first)"], body: "2")
         #expect(free.status == 412 && free.code == "fence_stale" && free.json["current_token"] == nil)
-        #expect(free.json["detail"]?.string == "lock 'x/y' is not held with token \(first): nobody holds it")
+        #expect(free.json["detail"]?.string == "lock 'x/y' is not held with token \(first): it has no holder")
         let second = try #require(
             try fixture.answer(.post, "/locks/x%2Fy/acquire").json["token"]?.integer)
         let stale = try fixture.answer(

@@ -1,4 +1,4 @@
-// Guards on tokens and leases in transactions, and keys that they put under leases.
+// Tests of transaction guards on tokens and leases, and of puts with leases.
 
 import API
 import HTTP
@@ -94,7 +94,7 @@ import Testing
     }
 
     @Test func `of keys that are too long for one are refused, also by themselves`() {
-        // Shorter than what other keys may be only where these may be as long as the store takes them.
+        // The limit for leased keys only matters when the API allows keys up to the store's maximum length.
         var wide = settings
         wide.limits.keyBytes = Store.Limits.keyBytes
         let api = NativeAPI(settings: wide)

@@ -1,4 +1,4 @@
-// Requests that nobody would send by mistake: nothing here may stop the process, whatever it is answered.
+// Malicious requests. Whatever the response is, none of them may crash the process.
 
 import API
 import HTTP
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test func `can't be cursors of other positions than a list has`() throws {
-        // version, fingerprint of the list, revision, place: all but the fingerprint forged.
+        // A cursor is a version, a fingerprint, a revision and a position. Forge all but the fingerprint.
         var fixture = Fixture()
         for number in 0..<20 { fixture.put("a\(number)", "v") }
         let page = try #require(try fixture.get("/kv?limit=1"))

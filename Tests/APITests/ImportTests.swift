@@ -28,7 +28,7 @@ extension ImportPlan {
         return commands
     }
 
-    /// The response if the commands end like this; the import must not send more.
+    /// Returns the response if the commands have these outcomes. The import must not send more commands.
     func response(after outcomes: [BatchOutcome], _ context: AnswerContext) -> HTTP.Response {
         var outcomes = outcomes[...]
         return api.render(import: run { _, _ in outcomes.removeFirst() }.plan, context: context)

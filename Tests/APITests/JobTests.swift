@@ -10,7 +10,7 @@ import Testing
         try fixture.answer(.post, "/jobs", ["Content-Type": "application/json"], body: body)
     }
 
-    /// Does all parts of a new job, in the order given, and answers the job as it stands then.
+    /// Completes the parts of a new job in the given order, and returns the job's final response.
     private func outcome(
         _ combination: String, _ results: [String], quorum: Int? = nil, order: [Int]? = nil
     ) throws -> HTTP.Response {

@@ -178,7 +178,7 @@ import Testing
         small.limits.pageBytes = 1
         var context = fixture.context
         context.mayTakeLong = true
-        // The cursor of a difference holds its revisions.
+        // A diff's cursor contains its revisions.
         let later = target.hasPrefix("/diff") ? "/diff?prefix=" : target
         func pages(_ api: NativeAPI) -> [JSONValue] {
             var (pages, cursor): ([JSONValue], String?) = ([], "")

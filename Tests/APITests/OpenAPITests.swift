@@ -8,7 +8,7 @@ import Testing
 @Suite struct `OpenAPI document` {
     let document: JSONValue
 
-    /// Once for all tests: it is long.
+    /// Parsed once for all tests, because the document is large.
     private static let parsed = Result { try JSONValue(parsing: documentOnDisk()) }
 
     init() throws { document = try Self.parsed.get() }

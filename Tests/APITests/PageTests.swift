@@ -1,4 +1,4 @@
-// The page at /ui/: that all of its files are in the program, and how they are answered.
+// Tests of the web UI at /ui/: all its files are embedded, and are served with the right headers.
 
 import API
 import Foundation
@@ -32,7 +32,7 @@ import Testing
             #expect(policy.hasPrefix("default-src 'self';") && !policy.contains("unsafe"))
             #expect(response.fieldText("X-Content-Type-Options") == "nosniff")
             #expect(response.fieldText("Referrer-Policy") == "no-referrer")
-            // What users wrote must have no way to become markup.
+            // User data must never be interpreted as markup.
             for way in ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval("] {
                 #expect(!response.text.contains(way), "\(name) uses \(way)")
             }

@@ -26,7 +26,8 @@ import Testing
     @Test func `of other routes are refused, with the list of what there is`() throws {
         let response = try #require(immediate(.get, "/version?zzzzzzzz=1"))
         #expect(response.code == "unknown_parameter")
-        #expect(response.json["detail"]?.string == "GET /version has no parameter zzzzzzzz; it takes pretty")
+        #expect(
+            response.json["detail"]?.string == "GET /version has no parameter zzzzzzzz; it accepts pretty")
         #expect(immediate(.put, "/kv/a?wait=3s", body: "x")?.code == "unknown_parameter")
         #expect(immediate(.put, "/kv/a?prevRevison=3", body: "x")?.code == "unknown_parameter")
     }

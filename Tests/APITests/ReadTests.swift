@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test(arguments: [
-        // What is asked, whether it waits, and the status when it does not or no longer does.
+        // The request, whether it waits, and the final status.
         ("/kv/a?wait=9s&after=3", "", false, 200), ("/kv/a?wait=9s&after=4", "", true, 304),
         ("/kv/a?wait=9s&after=99", "", true, 304), ("/kv/a?wait=9s&after=0", "", false, 200),
         ("/kv/a?after=4", "", false, 304), ("/kv/a?after=3", "", false, 200),

@@ -1,4 +1,4 @@
-// Idempotency keys, and what is told of requests.
+// Tests of idempotency keys and request lookups.
 
 import API
 import HTTP
@@ -24,7 +24,7 @@ import Testing
             let revision = fixture.keyspace.revision
             let again = try fixture.answer(method, target, fields, body: body)
             #expect(again.status == first.status && fixture.keyspace.revision == revision, "\(target)")
-            // The id that problems tell is the first request's too.
+            // A replayed error also carries the original request's ID.
             #expect(again.json["key"] == first.json["key"] && again.json["code"] == first.json["code"])
             if first.status < 400 { #expect(again.body == first.body, "\(target)") }
             #expect(

@@ -1,4 +1,4 @@
-// What keeps web pages of other sites and rebound names out, and lets those of allowed origins in.
+// Tests that cross-site requests and DNS rebinding are blocked, and that allowed origins are accepted.
 
 import API
 import HTTP

@@ -94,8 +94,8 @@ private let json = ["Content-Type": "application/json"]
 
     @Test(arguments: [
         (#"{"cron":"0 0 30 2 *","task":{"kind":"k"}}"#, "never_fires", ""),
-        (#"{"cron":"* 24 * * *","task":{"kind":"k"}}"#, "invalid", "wrong hour"),
-        (#"{"cron":"* * * * mo","task":{"kind":"k"}}"#, "invalid", "wrong day of week"),
+        (#"{"cron":"* 24 * * *","task":{"kind":"k"}}"#, "invalid", "invalid hour"),
+        (#"{"cron":"* * * * mo","task":{"kind":"k"}}"#, "invalid", "invalid day of week"),
         (#"{"cron":"* * * *","task":{"kind":"k"}}"#, "invalid", "not 4"),
         (#"{"cron":"@reboot","task":{"kind":"k"}}"#, "invalid", "@reboot"),
         (#"{"task":{"kind":"k"}}"#, "invalid", "cron is missing"),

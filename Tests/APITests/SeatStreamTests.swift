@@ -1,4 +1,4 @@
-// Streams that tell how locks and elections stand: what is understood, and what their lines say.
+// Tests of lock and election streams: request parsing and stream lines.
 
 import API
 import HTTP
@@ -8,7 +8,7 @@ import Store
 import Testing
 import WatchProtocol
 
-/// What a request asks to be told.
+/// Returns the watch that a request is parsed into.
 private func watch(_ target: String, _ fields: [String: String] = [:]) throws -> SeatWatch {
     let plan = try read(target, fields)
     guard case .seatWatch(let watch) = plan.target else { throw Unexpected(.read(plan)) }
@@ -82,7 +82,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         #expect(some.lock["holder"]?["owner"]?.string == "me")
         #expect(some.lock["queue"]?.elements?.first?["owner"]?.string == "you")
         #expect(some.election["leader"]?["candidate"]?.string == "n1")
-        // The fixture knows no timers, so its reads don't tell what is left of them either.
+        // The fixture has no timers, so its reads omit remaining times too.
         #expect(some.lock == (try fixture.get("/locks/a%2Fb"))?.json)
         #expect(some.election == (try fixture.get("/elections/e"))?.json)
         let token = try #require(won.json["token"]?.integer)

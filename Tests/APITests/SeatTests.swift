@@ -1,4 +1,4 @@
-// Locks, elections and semaphores: what is understood, and what is answered.
+// Tests of locks, elections and semaphores: request parsing and responses.
 
 import API
 import HTTP
@@ -159,7 +159,7 @@ import Testing
         let holder = try #require(fixture.keyspace.holders(of: SeatName(.lock, "x"), limit: 1).first)
         let outcome = Outcome.coordinated(.seat(.granted(holder)))
         let granted = api.render(write: plan, outcome: outcome, context: context)
-        // A lease of its own has all its time when it is granted, whoever tells it, and whenever it is told.
+        // A private lease reports its full TTL in the grant, whichever node renders it and whenever it does.
         #expect(granted.status == 200 && granted.json["remaining_ms"] == granted.json["ttl_ms"])
         let refused = try write(.post, "/locks/x/acquire")
         let answer = api.render(

@@ -1,4 +1,4 @@
-// What the tests of the interface share: requests in one line, a store with a history, answers taken apart.
+// Helpers for the API tests: request builders, a store fixture and response accessors.
 
 import API
 import Clocks
@@ -36,7 +36,7 @@ func plan(
     api.plan(for: request(method, target, fields, body: body))
 }
 
-/// The answer that a request gets at once, or nil if there is something to do first.
+/// Returns a request's immediate response, or nil if its plan needs to be executed.
 func immediate(
     _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
 ) -> HTTP.Response? {
@@ -68,7 +68,7 @@ func local(_ target: String, _ fields: [String: String] = [:], method: HTTP.Meth
     return plan
 }
 
-/// A plan of another kind than the test expects.
+/// Thrown when a plan is not of the kind that the test expects.
 struct Unexpected: Error, CustomStringConvertible {
     let description: String
     init(_ plan: Plan) {
@@ -90,7 +90,7 @@ extension HTTP.Response {
     }
 }
 
-/// A store and the entries that made it.
+/// A store to which tests apply log entries.
 struct Fixture {
     var keyspace = Keyspace()
     private var index: UInt64 = 0
@@ -113,7 +113,7 @@ struct Fixture {
         apply(.delete(key: Array(key.utf8), guard: nil, returnPrevious: false, mustExist: false))
     }
 
-    /// Carries a write out, from the request to the answer.
+    /// Plans, applies and renders a write.
     mutating func answer(
         _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
     ) throws -> HTTP.Response {
@@ -122,7 +122,7 @@ struct Fixture {
         return api.render(write: plan, outcome: outcome, context: context)
     }
 
-    /// Carries a read out; nil if it has to wait.
+    /// Plans and renders a read; nil if it has to wait.
     func get(
         _ target: String, _ fields: [String: String] = [:], isFinal: Bool = false
     ) throws -> HTTP.Response? {
@@ -143,7 +143,7 @@ struct Fixture {
         }
     }
 
-    /// Carries a HEAD of a stream out; nil if it begins a stream, which it must not.
+    /// Renders a HEAD request for a stream; nil if it wrongly starts the stream.
     func head(_ target: String) throws -> HTTP.Response? {
         let plan = try read(target, ["Accept": "text/event-stream"], method: .head)
         guard case .answer(let head) = api.render(read: plan, keyspace: keyspace, context: context) else {
@@ -161,7 +161,7 @@ struct Fixture {
     }
 }
 
-/// The document as it stands in the repository.
+/// Returns the OpenAPI document from the repository.
 func documentOnDisk() throws -> [UInt8] {
     let path = String(#filePath).split(separator: "/").dropLast().joined(separator: "/")
     let data = try #require(FileManager.default.contents(atPath: "/\(path)/../../openapi/openapi.json"))

@@ -124,7 +124,7 @@ import Testing
         #expect(items.last?["cause"]?.string == "lease:\(lease)")
     }
 
-    // MARK: Differences
+    // MARK: Diffs
 
     @Test func `a difference tells old and new, by revisions or instants`() throws {
         let fixture = fixture
@@ -185,7 +185,7 @@ import Testing
         let shown = try #require(try fixture.get("/compaction"))
         #expect(shown.json["history"]?["max_revisions"]?.integer == 2000)
         #expect(shown.json["compact_revision"]?.integer == 4)
-        // The change that made revision 4 was freed with the command.
+        // The compaction command also freed the change that created revision 4.
         #expect(shown.json["oldest_time"]?.string == instant(4))
         #expect(shown.json["changes"]?.integer == 2)
     }

@@ -55,7 +55,7 @@ import Testing
         #expect(otherwise.json["results"]?[0]?["get"]?["value"]?.string == "1")
     }
 
-    /// The answer to a transaction that is not committed.
+    /// Returns the response to a transaction that is not committed.
     private func evaluate(_ target: String, _ body: String, _ fixture: Fixture) throws -> HTTP.Response {
         guard case .read(let plan) = plan(.post, target, body: body),
             case .answer(let response) = api.render(

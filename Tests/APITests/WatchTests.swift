@@ -6,7 +6,7 @@ import Store
 import Testing
 import WatchProtocol
 
-/// What a request asks the watches for.
+/// Returns the watch that a request is parsed into.
 private func watch(
     _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
 ) throws -> WatchRequest {

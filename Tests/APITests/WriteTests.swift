@@ -83,7 +83,7 @@ import Testing
         ("If-Match", "* "), ("If-None-Match", "\"42\""), ("If-None-Match", "**"),
     ])
     func `with a condition that can't be are refused`(_ name: String, _ value: String) throws {
-        if value == "* " { return }  // A connection takes the blanks around a value away.
+        if value == "* " { return }  // The HTTP parser trims white space around header values.
         let response = try #require(immediate(.put, "/kv/a", [name: value], body: "x"))
         #expect(response.code == "bad_request")
     }
@@ -104,7 +104,7 @@ import Testing
         let response = try fixture.answer(.put, "/kv/foo", ["If-Match": "\"42\""], body: "2")
         #expect(response.status == 412)
         #expect(response.code == "precondition_failed")
-        #expect(response.json["detail"]?.string == "key 'foo' is at revision 2, If-Match said 42")
+        #expect(response.json["detail"]?.string == "key 'foo' is at revision 2, If-Match expected 42")
         #expect(response.json["key"]?.string == "foo")
         #expect(response.json["current_revision"]?.integer == 2)
         #expect(response.json["applied"]?.string == "no")
@@ -115,12 +115,12 @@ import Testing
         #expect(response.json["instance"]?.string == "/requests/\(RequestID(high: 1, low: 2))")
         #expect(response.fieldText("Parley-Request-Id") != nil)
         let absent = try fixture.answer(.put, "/kv/bar?if_rev=9", body: "2")
-        #expect(absent.json["detail"]?.string == "key 'bar' does not exist, if_rev said 9")
+        #expect(absent.json["detail"]?.string == "key 'bar' does not exist, if_rev expected 9")
         #expect(absent.json["current_revision"] == nil)
         let exists = try fixture.answer(.put, "/kv/foo?if_absent", body: "2")
         #expect(
             exists.json["detail"]?.string
-                == "key 'foo' is at revision 2, if_absent said that it does not exist")
+                == "key 'foo' is at revision 2, if_absent expected it not to exist")
         let weak = try fixture.answer(.put, "/kv/foo", ["If-Match": "W/\"2\""], body: "2")
         #expect(weak.json["detail"]?.string == "key 'foo' is at revision 2, If-Match named no revision")
         #expect(try fixture.answer(.put, "/kv/foo", ["If-Match": "\"2\""], body: "2").status == 200)

@@ -6,7 +6,7 @@ import Testing
     private let start = Instant.zero + .seconds(100)
     private let year: Int64 = 31_536_000_000_000
 
-    /// What clocks agree on whose difference from this one is between these, in microseconds.
+    /// Returns the agreement among clocks whose offsets from this one lie in these ranges, in microseconds.
     private func agreement(_ offsets: [ClosedRange<Int64>], of clocks: Int) -> ClockAgreement? {
         ClockAgreement(
             of: offsets.map { OffsetInterval(least: $0.lowerBound, most: $0.upperBound) }, clocks: clocks)
@@ -39,7 +39,7 @@ import Testing
         #expect(trust.correction == 0)
         let far = agreement([year...year + 10, year...year + 10], of: 3)
         #expect(trust.judge(far, at: start, clock: 0) == .disagreed)
-        // What they agreed on holds for an hour, on the scale of the monotonic clock.
+        // The last agreement stays valid for an hour of monotonic time.
         #expect(trust.judge(nil, at: start + .seconds(3_600), clock: 3_600_000_000) == nil)
         #expect(trust.correction == year + 5 && trust.isConfirmed)
         #expect(trust.judge(nil, at: start + .seconds(3_601), clock: 3_601_000_000) == .alone)

@@ -7,13 +7,13 @@ import Testing
     /// Microseconds on the monotonic clock.
     private func at(_ microseconds: Int) -> Instant { .zero + .microseconds(microseconds) }
 
-    /// A machine whose clock shows the monotonic time plus this, in microseconds.
+    /// The wall-clock time minus the monotonic time, in microseconds.
     private let origin: Int64 = 1_700_000_000_000_000
     private func wall(_ now: Instant) -> Int64 { origin + now.nanoseconds / 1_000 }
 
     @Test func `a round trip bounds the difference`() throws {
         var offsets = PeerOffsets()
-        // The peer is 5 ms ahead and answers 100 µs after the question left.
+        // The peer is 5 ms ahead, and responds 100 µs after the request was sent.
         offsets.note(
             ClockExchange(asked: at(1_000), answered: at(1_400), peerClock: origin + 1_100 + 5_000),
             with: NodeID(2))
@@ -46,10 +46,10 @@ import Testing
                 with: NodeID(2))
         }
         let now = at(5_000)
-        // This machine's clock goes a second forward: the peer's is a second behind it.
+        // This machine's clock steps forward a second, so the peer's is now a second behind.
         let stepped = try #require(offsets.offset(of: NodeID(2), at: now, wall: wall(now) + 1_000_000))
         #expect(abs(stepped.estimate + 1_000_000) <= 100)
-        // The peer's clock goes back an hour: what was known is worth nothing.
+        // The peer's clock steps back an hour, which invalidates the earlier exchanges.
         offsets.note(
             ClockExchange(asked: now, answered: at(5_100), peerClock: wall(now) - 3_600_000_000),
             with: NodeID(2))
@@ -130,7 +130,7 @@ import Testing
     @Test func `if none agree, each is taken for wrong by more and more`() throws {
         let found = try #require(ClockAgreement(of: [around(10_000), around(-50_000)], clocks: 3))
         #expect(found.agreeing == 2)
-        // The nearest two are 10 ms less 0.1 ms apart, which both sides make up for.
+        // The closest two are 9.9 ms apart, and each interval is widened to cover half of that.
         #expect(found.disagreement == 8_192)
     }
 
@@ -144,7 +144,7 @@ import Testing
 @Suite struct ClockProbesTests {
     private let clock: Int64 = 1_700_000_000_000_000
 
-    /// Two nodes, and how far the second one's clock is ahead, in microseconds.
+    /// Runs probes between two nodes, where the second one's clock is `ahead` microseconds ahead.
     private func exchange(_ ahead: Int64) throws -> (ClockProbes, ClockProbes, Instant) {
         var one = ClockProbes(peers: [NodeID(2)], seed: 1, at: .zero)
         var two = ClockProbes(peers: [NodeID(1)], seed: 2, at: .zero)
@@ -179,7 +179,7 @@ import Testing
         let second = try #require(two.row(at: now, clock: shown + 7_000).first)
         #expect(first.node == NodeID(2) && abs(first.estimate - 7_000) <= first.error && first.error < 200)
         #expect(second.node == NodeID(1) && abs(second.estimate + 7_000) <= second.error)
-        // The row of the one came with its second answer to the other.
+        // The first node's row arrived with its second response.
         #expect(abs(try #require(two.rows[NodeID(1)]?.entries.first).estimate - 7_000) <= 200)
     }
 
@@ -187,7 +187,7 @@ import Testing
         var probes = ClockProbes(peers: (2...200).map { NodeID($0) }, seed: 1, at: .zero)
         var asked: [NodeID] = []
         var now = Instant.zero
-        // As long as nobody has answered it is in a hurry.
+        // The shorter startup interval applies until the peers respond.
         while now < .zero + .seconds(15) {
             if let question = probes.wake(at: now) { asked.append(question.peer) }
             now = probes.deadline

@@ -12,7 +12,7 @@ import Testing
         #expect(clocks.stamp.vector == VectorTime(["a": 1]))
         clocks.tick(at: Self.at(5))
         #expect(clocks.hybrid == HybridTime(Self.at(5), 1) && clocks.lamport == 2 && clocks.vector["a"] == 2)
-        // The machine's clock has gone back.
+        // The wall clock has moved backwards.
         clocks.tick(at: Self.at(3))
         #expect(clocks.hybrid == HybridTime(Self.at(5), 2))
         clocks.tick(at: Self.at(6))
@@ -107,8 +107,8 @@ import Testing
         #expect(compare(Stamp(lamport: 2), Stamp(hybrid: two.hybrid)) == nil)
     }
 
-    /// Processes that do things and send messages, by clocks that are wrong by different amounts and go back:
-    /// if one event happened before another, all clocks say so, and vectors say no more than that.
+    /// Simulates processes with skewed clocks that also move backwards. If one event happened before another,
+    /// all logical clocks must order them that way, and vector clocks must order no other pairs.
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
     func `clocks never contradict what happened before what`(seed: UInt64) throws {
         struct Event {

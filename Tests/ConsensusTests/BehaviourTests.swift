@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Testing
 
-/// Elections beyond figure 3.1: pre-vote, check-quorum, the leader's lease on loyalty, disconnects.
+/// Elections beyond figure 3.1: pre-vote, check-quorum, leader stickiness, disconnects.
 @Suite struct ElectionBehaviourTests {
     @Test func `a node that hears its leader does not vote against it, unless the leader wants it to`() {
         var solo = Solo(term: 1, log: [1])
@@ -108,8 +108,8 @@ import Testing
         #expect(solo.now - begun >= .milliseconds(1000) && solo.now - begun <= .milliseconds(1100))
     }
 
-    /// Kill the leader of 3 or 5 nodes, let all others notice, for many seeds: a new one long before any
-    /// election timeout.
+    /// Kills the leader of 3 or 5 nodes and notifies the others. For every seed, a new leader is elected well
+    /// before an election timeout.
     @Test(arguments: [3, 5]) func `fail-over by disconnect is quick`(_ count: Int) {
         var spans: [Int64] = []
         for seed in 1...40 as ClosedRange<UInt64> {
@@ -169,7 +169,7 @@ import Testing
     }
 }
 
-/// Replication beyond figure 3.1: windows, losses, limits, acknowledgements from the disk.
+/// Replication beyond figure 3.1: flow control, losses, limits and disk completions.
 @Suite struct ReplicationBehaviourTests {
     static func leader(tune: (inout Raft.Options) -> Void = { _ in }) -> Solo {
         var solo = Solo(tune: tune)
@@ -205,7 +205,7 @@ import Testing
         solo.lead()
         let probe = solo.receive(2, 2, rejected(position(10, 1), hint: .origin, last: 0))
         #expect(replicates(probe).map(\.range) == [LogIndex(1)..<LogIndex(12)])
-        // The owner sent four of them.
+        // The caller sent four of them.
         let next = solo.receive(2, 2, matched(4, after: .origin))
         #expect(replicates(next).map(\.range) == [LogIndex(5)..<LogIndex(12)])
         let rest = solo.receive(2, 2, matched(6, after: position(4, 1)))
@@ -220,7 +220,7 @@ import Testing
         #expect(replicates(solo.receive(2, 1, .heartbeatResponse(round: 0))).isEmpty)
         solo.now = begun + .milliseconds(200)
         #expect(replicates(solo.receive(2, 1, .heartbeatResponse(round: 0))).map(\.to) == [NodeID(2)])
-        // A peer known to be out of reach gets it at its first sign of life.
+        // A peer known to be unreachable is probed as soon as it responds.
         solo.turn(.peerUnreachable(NodeID(3)))
         #expect(replicates(solo.receive(3, 1, .heartbeatResponse(round: 0))).map(\.to) == [NodeID(3)])
     }
@@ -242,7 +242,7 @@ import Testing
     }
 
     @Test func `an acknowledgement of entries that were overwritten does not count for the new ones`() {
-        // Entries 1...3 of term 1 go to the disk; before it reports, they give way to one of term 2.
+        // Entries 1...3 of term 1 are being written. Before that completes, an entry of term 2 replaces them.
         var solo = Solo()
         let first = solo.receive(2, 1, append(.origin, [1, 1, 1]))
         let second = solo.receive(3, 2, append(.origin, [2]))
@@ -307,7 +307,7 @@ import Testing
         var solo = ReplicationBehaviourTests.leader()
         let answers = sent(solo.receive(2, 1, .readIndexRequest(token: 40)))
         #expect(answers == [.readIndexResponse(token: 40, index: LogIndex(1))])
-        // From an older term it proves nothing.
+        // A request from an older term proves nothing.
         #expect(
             !sent(solo.receive(2, 0, .readIndexRequest(token: 41))).contains { body in
                 if case .readIndexResponse(_, .some) = body { true } else { false }

@@ -2,10 +2,10 @@ import Consensus
 import Primitives
 import Testing
 
-/// Watches a whole cluster and records every breach of what Raft promises (thesis, figure 3.2).
+/// Observes a cluster and records every violation of Raft's safety properties (thesis, figure 3.2).
 struct Checker {
     private(set) var breaches: [String] = []
-    /// What was committed, from index 1 on.
+    /// The committed entries, from index 1 on.
     private(set) var ledger: [(term: Term, hash: UInt64)] = []
     private var leaders: [Term: NodeID] = [:]
     private var votes: [[Term: NodeID]] = Array(repeating: [:], count: 16)
@@ -30,7 +30,7 @@ struct Checker {
                 breach("election safety: \(other) and \(node.id) lead in term \(node.raft.term)")
             }
             leaders[node.raft.term] = node.id
-            // Who loses its vote may still be needed to commit that.
+            // A node that is being removed may still be needed to commit its removal.
             if !node.raft.configuration.isVoter(node.id), node.raft.configurationIndex <= node.raft.commit {
                 breach("\(node.id) leads but is no voter")
             }
@@ -43,8 +43,8 @@ struct Checker {
         }
     }
 
-    /// After a turn: terms and commit indexes never go back, and a leader never believes more of a peer than
-    /// is durable there.
+    /// After a turn: terms and commit indexes never decrease, and no match index exceeds what is durable on
+    /// that peer.
     mutating func check(_ node: Node, _ cluster: Cluster) {
         let place = slot(node.id)
         if node.raft.term < terms[place] { breach("term of \(node.id) went back to \(node.raft.term)") }
@@ -61,20 +61,22 @@ struct Checker {
                 !disk.holds(LogPosition(index: peer.match, term: term))
             {
                 breach(
-                    "match: \(node.id) takes \(peer.match) for durable on \(peer.id), which has \(disk.lastIndex)"
+                    """
+                    match: \(node.id) takes \(peer.match) for durable on \(peer.id), which has \
+                    \(disk.lastIndex)
+                    """
                 )
             }
         }
     }
 
-    /// A restart may forget what was not durable, but nothing that others were told.
+    /// A restart may lose state that was not durable, but nothing that was sent to peers.
     mutating func restarted(_ node: Node) {
         terms[slot(node.id)] = node.raft.term
         commits[slot(node.id)] = node.raft.commit
     }
 
-    /// Nothing leaves a node before the term it speaks in, or the vote it gives, is durable; one vote per
-    /// term.
+    /// No message is sent before its term and vote are durable, and a node votes once per term.
     mutating func sent(_ message: Message, _ node: Node) {
         switch message.body {
         case .voteRequest(let request):
@@ -114,7 +116,7 @@ struct Checker {
         }
     }
 
-    /// State machine safety: nobody ever applies another entry at the same index; and what is committed is
+    /// State machine safety: no two nodes apply different entries at one index, and committed entries are
     /// durable on a quorum.
     mutating func committed(upTo index: LogIndex, _ node: Node, _ cluster: Cluster) {
         while node.applied < index {

@@ -2,10 +2,10 @@ import Consensus
 import Primitives
 import Testing
 
-// A cluster in memory: nodes with a disk that syncs late and loses what was not synced, and a network that
-// loses, delays, repeats and reorders. Time is virtual, and everything follows from the seed.
+// An in-memory cluster. Its disks sync late and lose unsynced writes, and its network loses, delays,
+// duplicates and reorders messages. Time is virtual, and the seed determines the run.
 
-/// What a node finds again after a crash.
+/// The state that survives a crash.
 struct Disk {
     var hardState = HardState()
     var snapshot: SnapshotReference
@@ -45,7 +45,7 @@ struct Disk {
         base = LogPosition(index: index, term: term)
     }
 
-    /// As the rule in `Raft.Restored` says: a log that does not hold the snapshot's position does not count.
+    /// As `Raft.Restored` requires, a log that does not contain the snapshot's position is discarded.
     mutating func recover() -> Raft.Restored {
         if term(at: snapshot.position.index) != snapshot.position.term {
             base = snapshot.position
@@ -64,13 +64,13 @@ struct Disk {
     }
 }
 
-/// One node with its owner.
+/// A Raft instance and its driver.
 final class Node {
     let id: NodeID
     var raft: Raft
-    /// What has reached the platter.
+    /// The durable state.
     var disk: Disk
-    /// What the owner has written, synced or not.
+    /// The written state, synced or not.
     var memory: Disk
     var unsynced: [Persist] = []
     var isUp = true
@@ -97,7 +97,7 @@ final class Cluster {
         var sync = Instant.Span.milliseconds(1)..<Instant.Span.microseconds(1001)
         var turn = Instant.Span.zero
         var fetchFailures: UInt64 = 0  // of 1000
-        var shortSends: UInt64 = 0  // of 1000: the owner sends fewer entries than asked
+        var shortSends: UInt64 = 0  // of 1000: the driver sends fewer entries than requested
     }
 
     private enum Item {
@@ -113,7 +113,7 @@ final class Cluster {
     private(set) var nodes: [Node] = []
     var checker = Checker()
     var tune: (inout Raft.Options) -> Void = { _ in }
-    /// Told of each event a node takes and each effect it asks for.
+    /// Called for each event that a node handles and each effect that it emits.
     var observe: ((Cluster, NodeID, Observation) -> Void)?
     var generator: SeededGenerator
     private var blocked: Set<Link> = []
@@ -155,10 +155,9 @@ final class Cluster {
         return Raft(options: options, restored: restored, seed: generator.next(), now: now)
     }
 
-    // MARK: What a test may do
+    // MARK: Test interface
 
-    /// The node that leads in the latest term, if any that is up does.
-    /// The changes of role, term or leader that there were, by what the specification calls them.
+    /// The role transitions that occurred, by their names in the specification.
     private(set) var steps: Set<String> = []
 
     var leader: Node? {
@@ -172,7 +171,7 @@ final class Cluster {
         now = end
     }
 
-    /// Runs until `condition` holds or `limit` has passed; says whether it does.
+    /// Runs until `condition` holds or `limit` has passed. Returns whether it holds.
     func run(upTo limit: Instant.Span, until condition: () -> Bool) -> Bool {
         let end = now + limit
         while !condition() {
@@ -182,7 +181,7 @@ final class Cluster {
         return true
     }
 
-    /// Hands an event to a node, in a turn of its own or with others.
+    /// Delivers an event to a node, possibly in the same turn as others.
     func post(_ event: Event, to id: NodeID) {
         let node = self[id]
         guard node.isUp else { return }
@@ -212,7 +211,7 @@ final class Cluster {
 
     func heal() { blocked.removeAll() }
 
-    /// Stops a node at once. Some of what was not synced may have reached the disk all the same.
+    /// Crashes a node. Some unsynced writes may still have reached the disk.
     func crash(_ id: NodeID) {
         let node = self[id]
         guard node.isUp else { return }
@@ -238,7 +237,7 @@ final class Cluster {
         arrangeWake(node)
     }
 
-    /// Takes a checkpoint at what was applied, and drops the log before it but for `keeping` entries.
+    /// Takes a checkpoint at the applied index, and compacts the log except for `keeping` entries.
     func checkpoint(_ id: NodeID, keeping: UInt64 = 0) {
         let node = self[id]
         let index = node.applied
@@ -250,7 +249,7 @@ final class Cluster {
         node.disk.snapshot = reference
         node.memory.snapshot = reference
         let first = LogIndex(index.rawValue - min(keeping, index.rawValue))
-        // The log on disk can only be cut where it has arrived.
+        // Only durable entries can be compacted.
         let cut = min(first, node.disk.lastIndex)
         node.disk.compact(upTo: cut)
         node.memory.compact(upTo: cut)
@@ -267,7 +266,7 @@ final class Cluster {
         return result
     }
 
-    // MARK: The machinery
+    // MARK: Event loop
 
     private func runOne() {
         guard let (time, item) = queue.take() else { return }
@@ -349,7 +348,7 @@ final class Cluster {
                 range
                 .lowerBound..<(range.lowerBound + generator.next(below: range.upperBound - range.lowerBound))
         }
-        // A checkpoint may have cut the log since.
+        // A checkpoint may have compacted the log in the meantime.
         guard range.isEmpty || range.lowerBound > node.memory.base.index else { return }
         let first = range.isEmpty ? 0 : Int(range.lowerBound - node.memory.base.index) - 1
         let entries =
@@ -398,7 +397,7 @@ final class Cluster {
     }
 }
 
-/// A binary heap; of items at the same time the one added first comes first.
+/// A binary heap. Items with equal times come out in insertion order.
 struct TimeQueue<Item> {
     private var heap: [(time: Instant, order: UInt64, item: Item)] = []
     private var added: UInt64 = 0

@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Testing
 
-/// One node, told exactly what happens, for rules that are about one node.
+/// A single node driven by explicit events, for testing local rules.
 struct Solo {
     var raft: Raft
     var now = Instant.zero
@@ -41,7 +41,7 @@ struct Solo {
         Message(from: NodeID(from), to: raft.id, term: Term(term), body: body)
     }
 
-    /// Everything asked for so far is durable.
+    /// Completes all pending persists.
     @discardableResult mutating func sync() -> [Effect] {
         var sequence: UInt64?
         for case .persist(let persist) in effects { sequence = persist.sequence }
@@ -172,7 +172,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         let effects = solo.receive(2, 1, append(.origin, [1, 1]))
         #expect(sent(effects).isEmpty)
         #expect(held(effects) == [matched(2, after: .origin)])
-        // So does the answer to a repetition, as long as they are not.
+        // The response to a duplicate also waits until the entries are durable.
         #expect(held(solo.receive(2, 1, append(.origin, [1, 1]))) == [matched(2, after: .origin)])
         solo.sync()
         #expect(sent(solo.receive(2, 1, append(.origin, [1, 1]))) == [matched(2, after: .origin)])

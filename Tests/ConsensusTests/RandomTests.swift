@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Testing
 
-/// Clusters under faults drawn from a seed: nothing promised may break, and after healing all must go on.
+/// Runs clusters under seeded random faults. Safety must always hold, and liveness must return after healing.
 @Suite struct RandomTests {
     static let seedsPerCase = 10
 
@@ -68,7 +68,7 @@ struct FaultyRun {
         cluster.faults.sync = .microseconds(50) ..< .milliseconds(delays[Int(generator.next(below: 3))])
     }
 
-    /// Nothing, or less than `limit`.
+    /// Returns zero half of the time, and otherwise a random number below `limit`.
     private mutating func some(_ limit: UInt64) -> UInt64 {
         generator.next(below: 2) == 0 ? 0 : generator.next(below: limit)
     }

@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 import Testing
 
-/// What nodes remember of each other, and what follows for one that starts with less.
+/// Tests the last known peer states, and the handling of a node that restarts with less.
 @Suite struct RememberingTests {
     private static let peer = NodeID(2)
 
@@ -51,7 +51,7 @@ import Testing
         _ = solo.receive(3, 2, append(position(1, 1), [2], commit: 1))
         #expect(held([]).isEmpty && solo.raft.lastIndex == LogIndex(2) && solo.raft.commit == LogIndex(1))
         solo.sync()
-        // What it has of the leader's log it acknowledges as soon as it may.
+        // It acknowledges its part of the leader's log as soon as it is eligible.
         #expect(sent(solo.turn(.entitled)) == [matched(2, after: position(2, 2))])
     }
 

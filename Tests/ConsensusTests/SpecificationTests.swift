@@ -2,7 +2,8 @@ import Consensus
 import Primitives
 import Testing
 
-/// What is said of Raft is what it does: under faults every step that is stated is taken, and no other one.
+/// Checks the specification against the implementation: under faults every specified transition occurs, and
+/// no other.
 @Suite struct `Specification of Raft` {
     private static let spec = AlgorithmSpecification.raft
 
@@ -21,7 +22,7 @@ import Testing
         #expect(stated.subtracting(seen).isEmpty, "stated, but never taken")
     }
 
-    /// Cuts the leader off; then takes the next one out of the configuration.
+    /// Partitions the leader, then removes the next leader from the configuration.
     private static func depose(in cluster: Cluster) {
         guard let cut = cluster.leader else { return }
         cluster.partition([[cut.id]])

@@ -1,9 +1,9 @@
 import Consensus
 import Primitives
 
-// Golden scenarios: a file holds commands, then `----`, then what the cluster did, in words.
+// Golden scenarios: a file has commands, then `----`, then a transcript of what the cluster did.
 
-/// Runs the commands of scenario files and writes down what happens.
+/// Runs the commands of scenario files and records a transcript.
 final class ScenarioRunner {
     private var cluster: Cluster?
     private var lines: [String] = []
@@ -21,7 +21,7 @@ final class ScenarioRunner {
         return lines.isEmpty ? "ok" : lines.joined(separator: "\n")
     }
 
-    /// Commands. Each returns what is wrong with it, if anything is.
+    /// Runs one command. Returns an error message if it fails.
     private func run(_ words: [String]) -> String? {
         if words[0] == "nodes" { return start(words) }
         guard let cluster else { return "no nodes yet" }
@@ -39,7 +39,7 @@ final class ScenarioRunner {
                 return "none"
             }
             cluster.run(for: .milliseconds(20))
-        // await 2: runs until node 2 leads, and not a moment longer
+        // await 2: runs only until node 2 is leader
         case "await":
             if !cluster.run(upTo: .seconds(10), until: { node(1).map { cluster[$0].raft.role } == .leader }) {
                 return "never"
@@ -54,7 +54,7 @@ final class ScenarioRunner {
                 }
             }
             if !cluster.run(upTo: .seconds(10), until: isHeld) { return "never" }
-        // quiet, loud: whether what happens is written down
+        // quiet, loud: turn the transcript off or on
         case "quiet": isQuiet = true
         case "loud": isQuiet = false
         // partition 1 2 | 3
@@ -86,10 +86,10 @@ final class ScenarioRunner {
         // transfer 1 2: from 1 to 2
         case "transfer":
             if let leader = node(1) { cluster.post(.transferLeadership(to: node(2)), to: leader) }
-        // hamper 1 / relieve 1: the disk has no room, or has again
+        // hamper 1 / relieve 1: the disk becomes full, or recovers
         case "hamper", "relieve":
             if let node = node(1) { cluster.post(.hampered(words[0] == "hamper"), to: node) }
-        // overtake: whoever leads can't send what is written
+        // overtake: the leader's link is saturated
         case "overtake": if let leader = cluster.leader { cluster.post(.overtaken, to: leader.id) }
         // checkpoint 1
         case "checkpoint": if let node = node(1) { cluster.checkpoint(node) }
@@ -136,7 +136,7 @@ final class ScenarioRunner {
         case .event(let event): text = self.describe(event).map { "< \($0)" }
         case .effect(let effect): text = "> \(describe(effect))"
         }
-        // What goes without saying is empty.
+        // Routine messages have an empty description.
         guard !isQuiet, let text, !text.hasSuffix("> ") else { return }
         let time = String(cluster.now.nanoseconds / 1_000_000)
         lines.append("[\(String(repeating: " ", count: max(0, 5 - time.count)))\(time)ms] \(node) \(text)")
@@ -197,7 +197,7 @@ final class ScenarioRunner {
         return parts.isEmpty ? "" : "persist \(parts.joined(separator: ", "))"
     }
 
-    /// Heartbeats outside of read rounds, and their answers, go without saying.
+    /// Heartbeats outside read rounds, and their responses, are omitted.
     private func describe(_ body: Message.Body, term: Term) -> String? {
         switch body {
         case .append(let append):
@@ -209,10 +209,13 @@ final class ScenarioRunner {
             }
         case .heartbeat, .heartbeatResponse: nil
         case .voteRequest(let request):
-            "\(request.isPreVote ? "would you vote" : "vote") for term \(term), my log ends at \(request.last)?"
+            """
+            \(request.isPreVote ? "would you vote" : "vote") for term \(term), my log ends at \
+            \(request.last)?
+            """
         case .voteResponse(let response):
-            "\(response.granted ? "yes" : "no")\(response.isPreVote ? ", I would" + (response.granted ? "" : " not") : "")"
-                + " (term \(term))"
+            "\(response.granted ? "yes" : "no")\(response.isPreVote ? ", I would" + (response.granted ? "" : " not") : "") "
+                + "(term \(term))"
         case .installSnapshot(let reference): "you need checkpoint \(reference.position)"
         case .timeoutNow: "take over"
         case .readIndexRequest: "read index?"

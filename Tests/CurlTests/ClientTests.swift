@@ -138,7 +138,8 @@ import Testing
         method: String, isRepeated: Bool
     ) throws {
         let peer = try ScriptedPeer { listener in
-            // One connection serves a request, takes a second and ends; then another one waits.
+            // The first connection serves one request and closes after reading the second. Then the peer
+            // waits for another connection.
             guard let first = nextConnection(listener) else { return }
             _ = readUntil("\r\n\r\n", first)
             say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", first)
@@ -156,7 +157,7 @@ import Testing
             #expect(text(try client.perform(call)) == "again")
         } else {
             let error = #expect(throws: CurlError.self) { _ = try client.perform(call) }
-            #expect(error?.reason == "the connection ended without an answer")
+            #expect(error?.reason == "the connection closed without a response")
             #expect(error?.reached == true)
         }
         peer.join()

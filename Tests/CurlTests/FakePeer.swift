@@ -1,4 +1,4 @@
-// Two servers for tests: our own, on a thread, and one that says exactly what the test says.
+// Two test servers: Parley's HTTP server on a thread, and one that sends exactly what the test scripts.
 
 import Glibc
 import HTTP
@@ -7,7 +7,7 @@ import Platform
 import Primitives
 import Synchronization
 
-/// Our HTTP server with a few fixed answers.
+/// Parley's HTTP server with a few fixed responses.
 final class EchoServer: Sendable {
     let url: String
     let port: UInt16
@@ -15,7 +15,7 @@ final class EchoServer: Sendable {
     private let thread: Mutex<OwnedThread?>
     let accepted = Counter64()
 
-    /// Serves until it is dropped; `resource` is what `/resource` gives, in ranges too.
+    /// Serves until it is released. `/resource` returns `resource`, and supports ranges.
     init(port: UInt16 = 0, resource: [UInt8] = []) throws {
         let stopping = try Mailbox<Bool>(capacity: 1)
         let loop = try EchoLoop(port: port, resource: resource, stopping: stopping, accepted: accepted)
@@ -129,12 +129,12 @@ private struct EchoLoop: ~Copyable {
     }
 }
 
-/// Runs a script on a thread for each of a listener's connections in turn.
+/// Runs a script on a thread to serve a listener's connections.
 final class ScriptedPeer: Sendable {
     let url: String
     private let thread: Mutex<OwnedThread?>
 
-    /// The script gets the listener, and does with it what it likes.
+    /// The script has full control of the listener.
     init(_ script: @escaping @Sendable (borrowing TCPListener) -> Void) throws {
         let listener = try TCPListener(on: "127.0.0.1:0")
         url = "http://\(listener.address)"
@@ -144,7 +144,7 @@ final class ScriptedPeer: Sendable {
     func join() { thread.withLock { $0.take() }?.join() }
 }
 
-/// The next connection, at most ten seconds from now.
+/// Waits up to ten seconds for the next connection.
 func nextConnection(_ listener: borrowing TCPListener) -> Descriptor? {
     for _ in 0..<10_000 {
         if case .connection(let socket) = listener.accept() { return socket }
@@ -153,7 +153,7 @@ func nextConnection(_ listener: borrowing TCPListener) -> Descriptor? {
     return nil
 }
 
-/// Reads until the text holds what is wanted, or the connection ends, or ten seconds have passed.
+/// Reads until the text contains `wanted`, the connection closes, or ten seconds have passed.
 func readUntil(_ wanted: String, _ socket: borrowing Descriptor) -> String {
     var text = ""
     var buffer = [UInt8](repeating: 0, count: 65_536)

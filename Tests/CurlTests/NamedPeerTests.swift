@@ -4,8 +4,7 @@ import Platform
 import Primitives
 import Testing
 
-/// Peers whose URLs have a name that no name server knows: they are reached all the same, and only where the
-/// transport was told.
+/// Peers with unresolvable host names are reached at the addresses given to the transport, and only there.
 @Suite(.serialized, .timeLimit(.minutes(1))) struct NamedPeerTests {
     private static let place = "peer.invalid:7071"
     private let transport: PeerTransport
@@ -22,7 +21,7 @@ import Testing
         #expect(transport.post(.locate(peer: NodeID(1), place: Self.place, addresses: addresses)))
     }
 
-    /// Posts a batch and answers the status, or why there is none.
+    /// Posts a batch, and returns the status or the failure reason.
     private func post(_ path: String) -> (status: Int?, reason: String, reached: Bool) {
         let url = "http://\(Self.place)\(path)"
         #expect(transport.post(.send(peer: NodeID(1), batch: 1, url: url, body: [])))
@@ -35,7 +34,7 @@ import Testing
         }
     }
 
-    /// Whether a server has taken so many connections; it counts them after it has answered.
+    /// Waits for a server to have accepted `count` connections. It counts them after responding.
     private func has(_ server: EchoServer, accepted count: UInt64) -> Bool {
         for _ in 0..<1000 where server.accepted.now != count { usleep(1000) }
         return server.accepted.now == count
@@ -59,7 +58,7 @@ import Testing
         #expect(has(old, accepted: 1) && has(new, accepted: 1))
         new.stop()
         #expect(post("/x").status == nil)
-        // It would rest now, were it still there.
+        // The peer would be in backoff now if its address had not changed.
         try locate(old)
         #expect(post("/x").status == 200)
     }
@@ -74,7 +73,7 @@ import Testing
         #expect(has(other, accepted: 1) && has(right, accepted: 0))
         #expect(post("/x").status == 200)
         #expect(has(right, accepted: 1))
-        // What was found again in another order changes nothing.
+        // The same addresses in a different order change nothing.
         try locate(other, right)
         #expect(post("/x").status == 200)
         #expect(has(other, accepted: 1) && has(right, accepted: 1))

@@ -10,7 +10,7 @@ private func place(of url: String) -> String {
 }
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct TransportTests {
-    /// A transport and where its reports go.
+    /// A transport and the mailbox for its reports.
     private final class Subject {
         let transport: PeerTransport
         let reports: Mailbox<PeerReport>
@@ -23,13 +23,13 @@ private func place(of url: String) -> String {
             transport = try PeerTransport(limits: limits, headers: ["X-Test: yes"]) { _ = reports.post($0) }
         }
 
-        /// Sends a batch to a peer that is where the URL says, unless it was located before.
+        /// Sends a batch. The peer's address is taken from the URL unless it was set before.
         func send(_ batch: UInt64, to peer: UInt64 = 1, _ url: String, _ body: String = "") {
             if places[peer] == nil { locate(peer, at: [url]) }
             #expect(transport.post(.send(peer: NodeID(peer), batch: batch, url: url, body: Array(body.utf8))))
         }
 
-        /// Tells where a peer is, by the URLs of what stands for it.
+        /// Sets a peer's addresses to those of the given URLs.
         func locate(_ peer: UInt64 = 1, as name: String? = nil, at urls: [String]) {
             let found = urls.map { place(of: $0) }
             places[peer] = name ?? found[0]
@@ -40,7 +40,7 @@ private func place(of url: String) -> String {
                     .locate(peer: NodeID(peer), place: name ?? found[0], addresses: addresses)))
         }
 
-        /// The next report, at most ten seconds from now.
+        /// Waits up to ten seconds for the next report.
         func next() -> PeerReport? {
             if waiting.isEmpty { reports.wait(until: Clock.now() + .seconds(10), into: &waiting) }
             return waiting.isEmpty ? nil : waiting.removeFirst()
@@ -113,11 +113,11 @@ private func place(of url: String) -> String {
         subject.send(2, "\(url)/x")
         let refused = try #require(failure(subject.next()))
         #expect(refused.batch == 2 && !refused.reached)
-        // While it rests nothing is tried.
+        // No connection is attempted during the backoff.
         subject.send(3, "\(url)/x")
         let resting = try #require(failure(subject.next()))
         #expect(!resting.reached)
-        #expect(resting.reason == "connecting to the peer failed a moment ago")
+        #expect(resting.reason == "backing off after a failed connection to the peer")
         let second = try EchoServer(port: port)
         usleep(150_000)
         subject.send(4, "\(url)/x", "back")
@@ -126,8 +126,8 @@ private func place(of url: String) -> String {
     }
 
     @Test func `a peer that died after it got a request may have carried it out`() throws {
-        // The connection is used again, and the peer dies with the second request in its hands: libcurl tries
-        // once more on a new connection and is refused there, but the first attempt did reach the peer.
+        // The connection is reused, and the peer dies after receiving the second request. libcurl's retry on
+        // a new connection is refused, but the first attempt did reach the peer.
         let peer = try ScriptedPeer { listener in
             guard let socket = nextConnection(listener) else { return }
             _ = readUntil("one", socket)
@@ -224,7 +224,7 @@ private func place(of url: String) -> String {
         #expect(subject.transport.post(contentsOf: commands) == 6)
         let reports = subject.next(6)
         #expect(reports.prefix(2).map { failure($0)?.batch } == [1, 2])
-        #expect(failure(reports[0])?.reason == "too many batches wait for the peer")
+        #expect(failure(reports[0])?.reason == "too many batches are queued for the peer")
         #expect(failure(reports[0])?.reached == false)
         #expect(failure(reports[2])?.batch == 0)
         #expect(failure(reports[2])?.reached == true)
@@ -332,9 +332,9 @@ private func place(of url: String) -> String {
         let server = try EchoServer(resource: resource)
         #expect(try run("\(server.url)/resource", limit: 2500).end == "the resource is larger than the limit")
         #expect(try run("\(server.url)/resource", limit: 2500).bytes.count == 2500)
-        #expect(try run("\(server.url)/resource", offset: 6000).end == "the peer answered 416")
-        #expect(try run("\(server.url)/missing").end == "the peer answered 404")
-        #expect(try run("\(server.url)/liar").end == "the peer answered another range than was asked for")
+        #expect(try run("\(server.url)/resource", offset: 6000).end == "the peer returned status 416")
+        #expect(try run("\(server.url)/missing").end == "the peer returned status 404")
+        #expect(try run("\(server.url)/liar").end == "the peer returned a different range than was requested")
         #expect(try run("\(server.url)/big").end == "the response is larger than 1000 bytes")
         #expect(try run("\(server.url)/resource", limit: 0).end == "nothing to fetch")
         #expect(try run("http://127.0.0.1:1/resource").end.contains("connect"))

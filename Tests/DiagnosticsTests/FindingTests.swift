@@ -71,7 +71,7 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
 }
 
 @Suite struct FindingTests {
-    /// Figures, and what is found by them.
+    /// Measurements and the findings that they must produce.
     private static let cases: [(figures: any Judged, codes: [Finding.Code])] = [
         (MemoryFigures(used: 79, warning: 80, limit: 100, isFull: false), []),
         (MemoryFigures(used: 80, warning: 80, limit: 100, isFull: false), [.memoryLow]),
@@ -80,7 +80,7 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
         (DescriptorFigures(open: 80, limit: 100, connections: 7, mostConnections: 9), [.descriptorsLow]),
         (DescriptorFigures(open: 9, limit: 100, connections: 8, mostConnections: 9), [.descriptorsLow]),
         (disk { ($0.syncs, $0.took) = (1_000, .seconds(20)) }, []),
-        // One pause makes few syncs slow.
+        // A single pause slows down only a few syncs.
         (disk { ($0.syncs, $0.slowSyncs, $0.took) = (9, 3, .seconds(20)) }, []),
         (disk { ($0.syncs, $0.slowSyncs, $0.took) = (10, 9, .seconds(5)) }, [.diskSlow]),
         (disk { $0.isStalled = true }, [.diskStalled]),
@@ -134,7 +134,7 @@ private func gone(_ peer: inout MemberFigures.Peer, _ answer: MemberFigures.Answ
         (members { ($0.leader, $0.leaderless) = (nil, minute) }, [.noLeader]),
         (members { $0.peers[0].version = "1.0" }, [.versionsDiffer]),
         (members { $0.peers[0].lostDatagrams = minute }, [.datagramsLost]),
-        // A short silence may be chance.
+        // A short silence may be transient.
         (members { $0.peers[0].answer = .none }, []),
         (
             OutOfServiceFigures(code: "node_diverged", reason: "it differs", advice: "wipe", directory: "/d"),

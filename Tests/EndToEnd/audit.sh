@@ -78,7 +78,7 @@ mkdir "$WORK/logs"
 json "${R[@]}" -X PUT "$a/kv/seen" -d 1 >/dev/null
 told() { [ "$(head -1 "$FILE" 2>/dev/null | jq .lost)" = 3 ] && grep -q '"seen"' "$FILE"; }
 check "and the file tells of it" within 5 told
-check "the log says why" grep -q "not written to .*No such file" "$WORK/n1.log"
+check "the log says why" grep -q "cannot write the audit log .*No such file" "$WORK/n1.log"
 check "no value and no secret is in any of it" \
     eval '! grep -rqaF -e "hidden value" -e "sesame open" -e "wrong guess" -e "${root##*-}" "$WORK/logs" "$WORK/away" "$WORK/followed" "$WORK"/n?.log && ! json "${R[@]}" "$a/audit?wait=0s" | grep -qF -e "hidden value" -e "sesame open" -e "wrong guess" -e "${root##*-}"'
 

@@ -34,16 +34,16 @@ same "beyond its end there is nothing" 416 "$(status -H 'Range: bytes=99999999-'
 same "one that is not there is not found" 404 "$(status "$(url 2)/snapshots/1-1")"
 
 head -c 500000 "$WORK/a.parley" >"$WORK/cut.parley"
-refused "one that was cut short is refused" "its end is missing" "$PARLEY_BIN" backup verify "$WORK/cut.parley"
+refused "one that was cut short is refused" "it is truncated" "$PARLEY_BIN" backup verify "$WORK/cut.parley"
 { head -c 400000 "$WORK/a.parley"; printf '\377'; tail -c +400002 "$WORK/a.parley"; } >"$WORK/bad.parley"
 refused "so is one with a changed byte" "is damaged" "$PARLEY_BIN" restore "$WORK/bad.parley" --name n1 --data-dir "$WORK/none"
-refused "and what is none" "does not begin as a backup does" "$PARLEY_BIN" backup verify "$0"
+refused "and what is none" "has no backup header" "$PARLEY_BIN" backup verify "$0"
 refused "a name that old nodes would take for theirs is refused" "choose another --cluster-name" \
     "$PARLEY_BIN" restore "$WORK/a.parley" --name n1 --data-dir "$WORK/none" --cluster "$(cluster)"
 
 get -X PUT "$(url 1)/kv/order" -d changed >/dev/null
 end KILL 1; end KILL 2
-refused "a folder with data stays as it is" "has data of node n2" \
+refused "a folder with data stays as it is" "contains data of node n2" \
     "$PARLEY_BIN" restore "$WORK/a.parley" --name n2 --data-dir "$WORK/n2" --cluster-name other
 check "without a quorum there is still one" take --stale --timeout 3s "$WORK/last.parley"
 end KILL 3
@@ -54,7 +54,7 @@ same "the folders stay as they are" "$before" "$(files)"
 check "two folders of three have everything" grep -q "Of 3 members 2 are here: everything" <<<"$said"
 said=$("$PARLEY_BIN" recover "$WORK/n2")
 check "one may not, and says so" grep -q "Of 3 members 1 are here: the last writes may have been" <<<"$said"
-refused "what is no data folder is refused" "is no node's data folder" "$PARLEY_BIN" recover "$WORK"
+refused "what is no data folder is refused" "is not a node's data directory" "$PARLEY_BIN" recover "$WORK"
 
 # holds NAME: the new cluster has what the backup held, and a history of its own
 holds() {
@@ -79,9 +79,9 @@ start 1
 wait_ready
 same "then" "made 404 hello" "$(get "$(url 1)/kv/order") $(status "$(url 1)/kv/large") $(get -X POST "$(url 1)/queues/mail/receive")"
 end KILL 1
-refused "but not as they will be" "take a later backup" "$PARLEY_BIN" restore "$WORK/a.parley" --at 2200-01-01T00:00:00Z --name n1 --data-dir "$WORK/none"
+refused "but not as they will be" "use a later backup" "$PARLEY_BIN" restore "$WORK/a.parley" --at 2200-01-01T00:00:00Z --name n1 --data-dir "$WORK/none"
 refused "nor before the first write" "no key had been written" "$PARLEY_BIN" restore "$WORK/a.parley" --at 2020-01-01T00:00:00Z --name n1 --data-dir "$WORK/none"
-refused "nor at no time" "is no time such as" "$PARLEY_BIN" restore "$WORK/a.parley" --at noon --name n1 --data-dir "$WORK/none"
+refused "nor at no time" "is not a time such as" "$PARLEY_BIN" restore "$WORK/a.parley" --at noon --name n1 --data-dir "$WORK/none"
 
 rm -rf "$WORK/n1"
 "$PARLEY_BIN" restore "$WORK/left.parley" --name n1 --data-dir "$WORK/n1" >/dev/null
@@ -119,7 +119,7 @@ check "and what changes after it is copied, too" within 10 copied
 full=$(ls "$WORK"/hourly/*.parley)
 rm -rf "$WORK/again"
 "$PARLEY_BIN" restore "$full" --at "$between" --name n1 --data-dir "$WORK/again" >/dev/null
-refused "with that one can't go beyond it" "what is here ends at" \
+refused "with that one can't go beyond it" "its incremental files end at" \
     "$PARLEY_BIN" restore "$full" --at 2200-01-01T00:00:00Z --name n1 --data-dir "$WORK/none"
 end KILL 1
 mv "$WORK/n1" "$WORK/n1.before"; mv "$WORK/again" "$WORK/n1"

@@ -63,7 +63,7 @@ for i in $(seq 6); do # more than the first part has room for
 done
 check "a failed upload is reported" within 15 logged "no backup in .*(UploadPart)"
 faults slow-down slow-down too-many error-in-200 lose-response deny-list-uploads
-within 20 logged "a backup was written to" || true
+within 20 logged "are succeeding again" || true
 no_uploads() { local uploads; uploads=$(get "$store/_uploads") && [ -z "$uploads" ]; }
 check "throttling, an error in a 200 and a lost response are survived" backs_up a
 same "all of them happened" deny-list-uploads "$(get "$store/_faults")"
@@ -83,4 +83,4 @@ check "retention catches up" within 10 count_is a 2
 end KILL 1
 
 start 1 --backup-to "http://127.0.0.1/a b"
-check "what is no bucket is rejected" within 5 logged "a bucket is written https://host/bucket/prefix"
+check "what is no bucket is rejected" within 5 logged "a bucket URL must be https://host/bucket/prefix"

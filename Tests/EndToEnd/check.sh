@@ -52,7 +52,7 @@ falsify stale '. as $all
         | {id: $late.id, answer, at}) as $old
     | map(if .id == $old.id then . + $old else . end)'
 judged 1 .verdict=violation --history "$WORK/stale.jsonl"
-check "with the evidence as a timeline" holds '.counterexample.text | test("cannot be")' "$WORK/verdict"
+check "with the evidence as a timeline" holds '.counterexample.text | test("<==")' "$WORK/verdict"
 # The same with no revisions told: the search alone has to find it.
 jq -c 'if .answer then del(.at, .answer.revision, .answer.create_revision, .answer.version) else . end' \
     "$WORK/stale.jsonl" >"$WORK/bare.jsonl"
@@ -67,7 +67,7 @@ falsify label '. as $all
 judged 1 .counterexample.kind=label --history "$WORK/label.jsonl"
 code=0; "$PARLEY_BIN" check --history "$WORK/label.jsonl" >"$WORK/shown" || code=$?
 same "exit code with a lie" 1 "$code"
-check "the lie is shown" grep -qE 'violation \(label\): .*labelled as not applied' "$WORK/shown"
+check "the lie is shown" grep -qE 'violation \(label\): .*reported as not applied' "$WORK/shown"
 
 # Two nodes that know nothing of each other, taken for one cluster: what one was told the other can not know.
 for i in 11 12; do

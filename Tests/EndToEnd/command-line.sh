@@ -22,7 +22,7 @@ check "parley hands over to the laboratory" "$PARLEY_BIN" simulate --profile lit
 
 start_all
 wait_ready
-refused 1 'another process listens' serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/y" --cluster "$(cluster)"
+refused 1 'in use by another process' serve --name n1 --listen "127.0.0.1:$PORT" --data-dir "$WORK/y" --cluster "$(cluster)"
 refused 1 'another process' serve --name n1 --listen "127.0.0.1:$((PORT + 20))" --data-dir "$WORK/n1" --cluster "$(cluster)"
 
 export PARLEY_ENDPOINTS; PARLEY_ENDPOINTS=$(endpoints)

@@ -73,7 +73,7 @@ rm -rf "$WORK/n2"; mv "$WORK/older" "$WORK/n2"
 leaderless() { [ "$(status "$(url 1)/leader")" = 503 ]; }
 check "n1 does not lead alone" within 10 leaderless
 start 2
-check "n2 was told that its folder is an older copy" within 10 grep -q "the data folder is an older copy" "$WORK/n2.log"
+check "n2 was told that its folder is an older copy" within 10 grep -q "the data directory is an older copy" "$WORK/n2.log"
 start 3
 check "and has its vote back" within 10 grep -q "has its vote back" "$WORK/n2.log"
 wait_ready

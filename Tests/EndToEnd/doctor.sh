@@ -81,7 +81,7 @@ elsewhere() {
     found "$alone" certificate_ends '.severity == "warning"'
     found "$alone" backup_failed
     # Most places are kept for other nodes.
-    places=$(grep -o '[0-9]* clients may be connected' "$WORK/n21.log" | cut -d' ' -f1)
+    places=$(grep -o '[0-9]* clients can connect' "$WORK/n21.log" | cut -d' ' -f1)
     for ((n = 0; n < places * 7 / 8; n++)); do exec {connection}<>"/dev/tcp/127.0.0.1/$((PORT + 20))"; connections+=("$connection"); done
     found "$alone" descriptors_low
     for connection in "${connections[@]}"; do exec {connection}>&-; done

@@ -44,13 +44,13 @@ check "through the others there was one before" \
     holds "[.without[] | select(.node != \"n$l\") | .writes_ms, .reads_ms] | all(. > 300 and . < 3900)"
 check "stale reads went on there" holds "[.without[] | select(.node != \"n$l\") | .stale_reads_ms < .writes_ms / 2] | any"
 check "the timeline has the loss, the next leader and the end" \
-    holds "[.timeline[].event] | (.[0] | startswith(\"n$l, which leads\")) and any(.[1:][]; test(\"leads in term\")) and any(. == \"n$l goes on\")"
+    holds "[.timeline[].event] | (.[0] | startswith(\"n$l, the leader\")) and any(.[1:][]; test(\"leads in term\")) and any(. == \"n$l resumes\")"
 check "the cluster is as it was" within 10 as_it_was
 same "and has no keys of the drill" 0 "$(get "$(url 1)/kv?prefix=parley-drill/&count" | jq .count)"
 
 drill slow-disk --for 1s
 same "exit code of a drill with a slow disk" 0 "$CODE"
-check "which is the leader's" holds '.timeline[0].event | test("the disk of n[123], which leads, takes 300 ms longer")'
+check "which is the leader's" holds '.timeline[0].event | test("the disk of n[123], the leader, takes 300 ms longer")'
 check "and is well again" within 5 as_it_was
 
 # Stopped in the middle, a drill undoes what it did, and judges what there is.

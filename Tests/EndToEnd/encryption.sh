@@ -29,7 +29,7 @@ nodes=(--node n1=127.0.0.1 --node n2=127.0.0.1,localhost --node n3=127.0.0.1)
 "$PARLEY_BIN" certs "$certs" "${nodes[@]}" --client alice --client bob >/dev/null
 cp "$certs/ca.crt" "$certs/clients.pem"
 same "only their owner may read the keys" 600 "$(stat -c %a "$certs/n1.key")"
-check "certificates are not replaced by mistake" grep -q "is there already" <<<"$("$PARLEY_BIN" certs "$certs" --client alice 2>&1)"
+check "certificates are not replaced by mistake" grep -q "already exists" <<<"$("$PARLEY_BIN" certs "$certs" --client alice 2>&1)"
 check "they hold by another program's judgement" openssl verify -CAfile "$certs/ca.crt" "$certs/n2.crt" "$certs/alice.crt"
 
 show alice

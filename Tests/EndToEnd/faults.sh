@@ -33,7 +33,7 @@ took=$((SECONDS - began))
 check "1: after its time ($took s)" [ "$took" -ge 7 ]
 healed() { [ "$(curl -s -m 2 "$L/kv/a?timeout=1s")" = after ]; }
 check "1: and the old leader reads what it has missed" until_true healed
-check "1: the log tells its beginning and its end" [ "$(grep -c 'fault n[0-9]-1 .*\(acts for 8000 ms\|has healed by itself\)' "$WORK/n$l.log")" = 2 ]
+check "1: the log tells its beginning and its end" [ "$(grep -c 'fault n[0-9]-1 .*\(is active for 8000 ms\|has expired\)' "$WORK/n$l.log")" = 2 ]
 
 # 2. What the leader says does not reach one follower; what that one says reaches everybody.
 wait_ready

@@ -10,7 +10,7 @@ start_all --cluster-key-file "$WORK/key"
 wait_ready
 is_shut() { [ "$(code -X POST "$(url 1)/peer/messages" -d x)" = unproven_peer ]; }
 check "who does not show the key is no node" within 15 is_shut
-took() { [ "$(grep -h "the cluster's keys are others" "$WORK"/n?.log | wc -l)" = "$1" ]; }
+took() { [ "$(grep -h "the cluster keys have changed" "$WORK"/n?.log | wc -l)" = "$1" ]; }
 round=0
 for keys in "$old $new" "$new $old" "$new"; do
     round=$((round + 1))
@@ -21,7 +21,7 @@ for keys in "$old $new" "$new $old" "$new"; do
     for i in 1 2 3; do get -o /dev/null -X PUT "$(url "$i")/kv/a" -d "$round"; done
     same "and write on" "$round" "$(get "$(url 2)/kv/a")"
 done
-same "no node was refused" 0 "$(grep -h "refused messages with status 403" "$WORK"/n?.log | wc -l)"
+same "no node was refused" 0 "$(grep -h "rejected messages with status 403" "$WORK"/n?.log | wc -l)"
 end_all
 
 rm -rf "$WORK"/n? "$WORK"/n?.log

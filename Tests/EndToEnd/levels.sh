@@ -39,4 +39,4 @@ check "by name" grep -q "identity is damaged: its checksum is wrong" "$WORK/n1.l
 
 "$PARLEY_BIN" serve --name x --data-dir "$WORK/x" --max-level 99 2>"$WORK/said" && STATUS=0 || STATUS=$?
 same "a level that nobody knows is a wrong option" 2 "$STATUS"
-check "and the answer says which there are" grep -q "this release knows 1 to" "$WORK/said"
+check "and the answer says which there are" grep -q "this release supports 1 to" "$WORK/said"

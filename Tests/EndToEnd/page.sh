@@ -101,10 +101,10 @@ make -X DELETE "$P/faults"
 sees "until they are not" 'all("main tbody tr")[2].cells[3].textContent === "under 2 s"'
 page do 'document.querySelector(".faults select").value = "5s", document.querySelector(".faults select").onchange({ target: { value: "5s" } })'
 page do "click('[aria-label=\"Pause n$l\"]')"
-sees "and what is wrong is told in words" "text('.findings').includes('n$l says nothing') || text('.findings').includes('n$l stood still')"
+sees "and what is wrong is told in words" "text('.findings').includes('n$l is not responding') || text('.findings').includes('n$l was paused')"
 sees "a pause is shown" "text('.node.paused .name') === 'n$l'"
 sees "another node is seen to lead" "/^n\\d leads/.test(text('h1')) && !text('h1').startsWith('n$l ')"
-sees "with the steps and their causes" 'text(".steps").includes("heard leader") || text(".steps").includes("election won")'
+sees "with the steps and their causes" 'text(".steps").includes("found leader") || text(".steps").includes("election won")'
 page do 'all(".steps .time").at(-1).click()'
 sees "one can go back" 'text(".then").startsWith("As seen by n1") && document.querySelector(".picture.past")'
 page do 'click(".then button")'
@@ -137,7 +137,7 @@ sees "a dead node is noticed, and others are offered" 'text(".condition.lost").i
 start 1 --enable-faults
 sees "and when it is back the page goes on" 'document.querySelector(".condition.ok") && text("h1").includes("leads")'
 make -X POST "$P/leader/transfer?to=n1&wait=5s"
-sees "also the stream" 'text("h1").startsWith("n1 leads") && text(".steps").includes("leadership handed over")'
+sees "also the stream" 'text("h1").startsWith("n1 leads") && text(".steps").includes("leadership transferred")'
 quiet "only the network was complained of" 'startswith("network") | not'
 
 # Only what one may see.

@@ -50,7 +50,7 @@ traced() { local header=$1; shift; get -D - -o "$WORK/answer" -H "traceparent: $
 span=$(traced "00-$trace-$caller-01" -X PUT "$(url "$following")/kv/traced" -d x)
 check "a traced write on a follower is answered with a span of its own" test -n "$span" -a "$span" != "$caller"
 check "the follower's log names both spans" grep -q "PUT /kv/{key...}: 201 in .* parent_id=$caller .*span_id=$span trace_id=$trace" "$WORK/n$following.log"
-check "the leader's log names the follower's span" grep -q "took a write from n$following .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
+check "the leader's log names the follower's span" grep -q "accepted a write from n$following .*parent_id=$span .*trace_id=$trace" "$WORK/n$leading.log"
 same "a trace of a later version is understood" 16 "$(traced "cc-$trace-$caller-01-more" -X PUT "$(url "$leading")/kv/traced" -d y | tr -d '\n' | wc -c)"
 no_output "a malformed trace is none" traced "00-$trace-0000000000000000-01" -X PUT "$(url "$following")/kv/traced" -d z
 span=$(traced "00-$trace-$caller-01" "$(url "$following")/messages/n$leading" -d hello)

@@ -66,7 +66,7 @@ within 30 serves 5
 
 timeout 60 "$PARLEY_BIN" serve --name n5 --listen "127.0.0.1:$((PORT + 20))" --data-dir "$WORK/twin" --join "$(url 1)" \
     </dev/null >"$WORK/twin.log" 2>&1 && STATUS=0 || STATUS=$?
-check "a second process is refused the name of a running member" grep -q "a member is called 'n5' already" "$WORK/twin.log"
+check "a second process is refused the name of a running member" grep -q "a member named 'n5' already exists" "$WORK/twin.log"
 # The refused attempt must not spoil the directory for another one.
 end KILL 5
 "$PARLEY_BIN" serve --name n5 --listen "127.0.0.1:$((PORT + 20))" --data-dir "$WORK/twin" --join "$(url 1)" --replace n5 \

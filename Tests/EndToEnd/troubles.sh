@@ -56,7 +56,7 @@ try() { # try HOW: takes a task, and ends it in this way
     make -X POST "$alone/tasks/$task/$1?token=$fence" -d "no such picture"
 }
 for _ in 1 2 3; do try fail; done
-told "$alone" "tasks fail" "tasks of the kind 'thumb' failed.*no such picture" "parley task show"
+told "$alone" "tasks fail" "tasks of kind 'thumb' failed.*no such picture" "parley task show"
 for _ in $(seq 13); do try complete; done
 well "$alone"
 
@@ -82,12 +82,12 @@ fi
 
 say "a line that is bad"
 there ip rule add to "$(address 1)" dport "$PORT" blackhole
-told "$P" "a link that is cut one way" "(What n3 sends to n1 does not arrive|n1 hears nothing from n3)" "parley gossip detector"
+told "$P" "a link that is cut one way" "(Messages from n3 do not reach n1|n1 receives nothing from n3)" "parley gossip detector"
 there ip rule delete to "$(address 1)" dport "$PORT" blackhole
 well "$P"
 begin thin
 write 4
-told "$P" "a thin line" "The line from n1 to n3 carries no more than" "ping"
+told "$P" "a thin line" "The link from n1 to n3 carries at most" "ping"
 over thin
 write 6
 well "$P"
@@ -96,23 +96,23 @@ well "$P"
 echo 1.5 >"$WORK/late"
 end KILL 3
 start 3
-told "$P" "a late name server" "takes .* to find the address of n3.parley, where n3 is" "time getent hosts n3.parley"
+told "$P" "a late name server" "takes .* to resolve n3.parley, the host of n3" "time getent hosts n3.parley"
 wait_ready
 sleep 3 # until the lookups are over that its absence has caused
 echo 0 >"$WORK/late"
-check "a name server that is quick again is noticed soon" within 20 eval '! grep -q "to find the address" <<<"$(doctor "$P")"'
+check "a name server that is quick again is noticed soon" within 20 eval '! grep -q "to resolve" <<<"$(doctor "$P")"'
 well "$P"
 
 say "nodes that are missing"
 begin frozen
-told "$P" "a node that stands still" "n3 says nothing" "ps -C parley"
+told "$P" "a node that stands still" "n3 is not responding" "ps -C parley"
 over frozen
-is_back() { doctor "$P" | grep -q "n3 stood still"; }
+is_back() { doctor "$P" | grep -q "n3 was paused"; }
 check "and then that it did" within 10 is_back
 begin dead
-told "$P" "a dead node" "n3 does not run" "journalctl"
+told "$P" "a dead node" "n3 is down" "journalctl"
 end KILL 2
-told "$P" "no quorum" "n2 and n3 do not answer" "sudo systemctl start parley"
+told "$P" "no quorum" "n2 and n3 do not respond" "sudo systemctl start parley"
 start 2
 over dead
 well "$P"

@@ -41,7 +41,7 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.decide(from: two, to: one, bytes: 1, at: at(99)) == .pass)
         #expect(table.decide(from: one, to: three, bytes: 1, at: at(99)) == .pass)
         #expect(table.cuts(one, two, at: at(99)) && !table.cuts(two, one, at: at(99)))
-        // At its end it is over, even if nobody has taken it out yet.
+        // An expired fault has no effect, even before it is removed.
         #expect(table.decide(from: one, to: two, bytes: 1, at: at(100)) == .pass)
         #expect(!table.cuts(one, two, at: at(100)))
         #expect(table.deadline == at(100))
@@ -107,7 +107,7 @@ private func partition(_ partition: Partition) -> Fault {
             var last = Instant.zero
             var early = 0
             for place in 0..<1_000 {
-                // So far apart that none has to wait for the one before.
+                // Space the messages so that none waits for the previous one.
                 let now = at(place * 300)
                 guard case .deliver(let after, 1) = table.decide(from: one, to: two, bytes: 1, at: now) else {
                     continue
@@ -199,7 +199,7 @@ private func partition(_ partition: Partition) -> Fault {
     @Test mutating func `there is a limit to how many, and to how long`() throws {
         for number in 0..<FaultTable.most { try table.set(link("\(number)") { $0.drop = 0.1 }, at: at(0)) }
         #expect(refusal(link("more") { $0.drop = 0.1 }) == .tooMany)
-        // One more of the same name is none more.
+        // Replacing a fault with the same ID does not increase the count.
         #expect(refusal(link("7") { $0.drop = 0.2 }) == nil)
         #expect(table.heal("7").count == 1)
         #expect(refusal(link("more") { $0.drop = 0.1 }) == nil)

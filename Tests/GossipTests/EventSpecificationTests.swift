@@ -3,7 +3,7 @@ import Testing
 
 @testable import Gossip
 
-/// What is said of the spreading of events is what it does.
+/// Checks that event dissemination matches its specification.
 @Suite struct `Specification of events` {
     private var node: Events
     private var random: SeededGenerator
@@ -24,7 +24,7 @@ import Testing
         ids = (1...440).map { EventID(origin: NodeID(2), process: 5, counter: $0) }
     }
 
-    /// Notes what has become of each event by one call.
+    /// Records each event's state transition since the last call.
     private mutating func look() {
         for id in ids {
             let (before, after) = (known[id] ?? .unknown, node.state(of: id))
@@ -41,7 +41,7 @@ import Testing
                 topic: "t", body: [1], ttl: .seconds(3), at: now, into: &effects)
             if let id { ids.append(id) }
         case 1, 2, 3, 4:
-            // Long events first, so that some wait for their rest; later ones with gaps between them.
+            // Send multi-fragment events first, so that some are incomplete. Later ones leave gaps.
             let counter = 1 + random.next(below: min(120, 20 + UInt64(now.nanoseconds / 200_000_000)))
             let length = counter % 3 == 0 ? 2 * EventOptions.partSize : 4
             let part = length > 4 ? Int(random.next(below: 2)) : 0
@@ -65,7 +65,7 @@ import Testing
         for seed in 1...3 as ClosedRange<UInt64> {
             var run = Self(seed: seed)
             for _ in 0..<400 { try run.turn() }
-            // More gaps than are remembered.
+            // Create more gaps than can be tracked.
             for counter in stride(from: 160, through: 439, by: 2) as StrideThrough<UInt64> {
                 var effects: [Events.Effect] = []
                 let part = EventPart(

@@ -97,14 +97,14 @@ import Testing
         }
         let other = try #require(network.nodes[7].events.coverage(of: id)).reached
         #expect(other.map(\.node) == [NodeID(8)] && other[0].hops > 0)
-        // When all have told, only comparisons go on: one a second, and its answer.
+        // After all receipts are in, only anti-entropy remains: one digest and one reply per second.
         let before = network.eventBytes
         network.run(for: .seconds(20))
         #expect((network.eventBytes - before) / 12 / 20 < 150)
     }
 }
 
-/// One node, and what others say to it.
+/// Tests of a single node that receives crafted messages.
 @Suite struct EventRulesTests {
     private let peers = (1...4).map { NodeID($0) }
 
@@ -175,7 +175,7 @@ import Testing
                 receive(.part(part(1, body: body, part: place)), by: &node, from: UInt64(2 + place % 3)))
         }
         #expect(found.map(\.body) == [body])
-        // Half events of many: only the last ones are remembered.
+        // Only the most recent partially received events are kept.
         for counter in 2..<100 as Range<UInt64> {
             _ = receive(.part(part(counter, body: body, part: 0)), by: &node)
         }
@@ -211,7 +211,7 @@ import Testing
         }
         #expect(node.stored.count == 8)
         #expect(node.keptBytes == node.stored.reduce(0) { $0 + $1.body.count + $1.topic.utf8.count })
-        // Own events leave room for those of others, also by their bytes.
+        // A node's own events may use only half of the byte limit.
         var heavy = make(options)
         let most = [UInt8](repeating: 0, count: 3_999)
         _ = try heavy.publish(topic: "t", body: most, ttl: .seconds(9), at: .zero, into: &effects)
@@ -281,7 +281,7 @@ import Testing
         #expect(try receipts(for: .seconds(10)) == 1, "only the origin can note it")
         _ = receive(.noted([receipt]), by: &node, from: 2)
         #expect(try receipts(for: .seconds(35)) == 0)
-        // An origin notes also what it does not keep any more.
+        // An origin also acknowledges receipts for events that it no longer stores.
         let answer = receive(.receipts([receipt]), by: &node, from: 4)
         #expect(answer == [.send(to: NodeID(4), payload: EventMessage.noted([receipt]).encode())])
     }
@@ -318,7 +318,7 @@ import Testing
         #expect(delivered(receive(.part(part(2, process: 5)), by: &node)).isEmpty)
         #expect(node.counters.stale == 1 && node.seen.count == 2)
         #expect(delivered(receive(.part(part(2, process: 6)), by: &node)).count == 1)
-        // This node's own events of its last process are news to this one.
+        // Events from this node's previous process are new to the current one.
         #expect(delivered(receive(.part(part(1, origin: 1, process: 0)), by: &node)).count == 1)
         #expect(delivered(receive(.part(part(9, origin: 99)), by: &node)).isEmpty)
         #expect(node.counters.unknownOrigins == 1)

@@ -4,8 +4,7 @@ import Testing
 
 @testable import Gossip
 
-/// The figures of this target's documentation. They take minutes, and so are made on demand, in release:
-/// `PARLEY_GOSSIP=1 swift test -c release --filter GossipTests.Measurements`.
+/// Measures detection and dissemination times.
 @Suite(
     .enabled(if: ProcessInfo.processInfo.environment["PARLEY_GOSSIP"] != nil, "needs PARLEY_GOSSIP=1"),
     .serialized)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Gossip
 
-/// One node, and what others say to it.
+/// Tests of a single node that receives crafted messages.
 @Suite struct MembershipRulesTests {
     private let one = NodeID(1), two = NodeID(2), three = NodeID(3), four = NodeID(4)
 
@@ -54,7 +54,7 @@ import Testing
             take(effects)
         }
 
-        /// Wakes the node whenever it wants to be woken.
+        /// Wakes the node at each of its deadlines.
         mutating func run(until end: Instant) {
             while node.deadline <= end {
                 now = max(now, node.deadline)
@@ -65,7 +65,7 @@ import Testing
             now = end
         }
 
-        /// Runs until the first probe has just left, and says of whom.
+        /// Runs until the first probe is sent, and returns its target.
         mutating func runToProbe() -> NodeID? {
             run(until: node.deadline)
             return sent.first?.to
@@ -92,7 +92,7 @@ import Testing
             single.transitions.contains {
                 $0.member == one && $0.cause == .objected(to: .suspect, source: three)
             })
-        // What was said of an earlier incarnation needs no answer.
+        // An update about an earlier incarnation needs no refutation.
         single.receive(.tell, from: 2, [rumour(one, .dead, 4)])
         #expect(single.node.counters.objections == 1)
     }
@@ -168,7 +168,7 @@ import Testing
             for source in 3..<(4 + UInt64(confirmations)) {
                 single.receive(.tell, from: source, [rumour(two, .suspect, by: source)])
             }
-            // Node 2 is silent, the others answer.
+            // Node 2 is silent, and the others respond.
             for _ in 0..<200 where single.node.state(of: two) == .suspect {
                 single.run(until: single.now + .milliseconds(50))
                 for (to, message, _) in single.sent.splice() where to != two {
@@ -183,7 +183,7 @@ import Testing
             #expect(by.count >= 1 + confirmations)
             return last.at.nanoseconds / 1_000_000
         }
-        // log2 of 8 nodes is 3: the shortest time is 3 s, the longest 9 s.
+        // log2 of 8 nodes is 3, so the suspicion timeout is between 3 s and 9 s.
         let times = [try death(0), try death(1), try death(2), try death(4)]
         #expect(times[2] == 3_000 && times[3] == 3_000)
         #expect(times[1] > 3_000 && times[1] < 9_000 && times[0] > times[1] && times[0] <= 9_000)
@@ -321,7 +321,7 @@ import Testing
         #expect(single.node.view(at: .zero).members.count == MembershipOptions.mostMembers)
     }
 
-    // MARK: Bytes
+    // MARK: Encoding
 
     @Test func `a message by byte`() {
         var writer = ByteWriter()
@@ -386,7 +386,7 @@ import Testing
 private struct Unexpected: Error {}
 
 extension Array {
-    /// Takes all out.
+    /// Removes and returns all elements.
     fileprivate mutating func splice() -> [Element] {
         defer { self = [] }
         return self

@@ -52,7 +52,7 @@ import Testing
                 wrong += (0..<3).count { $0 != member && network.state(of: member, at: $0) == .dead }
             }
         }
-        // An hour of all three together; `Measurements` found 208 verdicts in one without last calls.
+        // The three runs total one hour. Without final pings, `Measurements` found 208 false deaths per hour.
         #expect(network.verdicts <= 20 && wrong < 360, "\(network.verdicts) verdicts, \(wrong) wrong looks")
     }
 
@@ -125,7 +125,7 @@ import Testing
     @Test func `a pause that interrupts a suspicion does not end it`() {
         let network = SimulatedNetwork(5, seed: 7)
         network.run(for: .seconds(5))
-        // Node 0 suspects node 1, which is cut off for a moment, and then stands still itself.
+        // Node 0 suspects node 1, which is briefly partitioned. Then node 0 itself pauses.
         network.isCut = { from, to in from == NodeID(2) || to == NodeID(2) }
         _ = network.run(atMost: .seconds(20)) { network.state(of: 1, at: 0) == .suspect }
         network.isCut = { _, _ in false }
@@ -142,7 +142,8 @@ import Testing
     @Test func `a crash and broken ways can be told apart`() throws {
         let network = SimulatedNetwork(6, seed: 8)
         network.run(for: .seconds(40))
-        // From node 0 nothing comes to node 1; between nodes 2 and 3 nothing passes; node 5 is gone.
+        // The link from node 0 to node 1 is blocked, nodes 2 and 3 can't reach each other, and node 5 is
+        // down.
         network.isCut = { from, to in
             (from, to) == (NodeID(1), NodeID(2)) || (from, to) == (NodeID(3), NodeID(4))
                 || (from, to) == (NodeID(4), NodeID(3))

@@ -10,7 +10,7 @@ import Testing
     @Test func `phi grows with the silence, and follows the normal distribution`() throws {
         var detector = PhiDetector()
         #expect(detector.phi(at: at(1)) == nil && detector.verdict(at: at(1)) == .unknown)
-        // Gaps of 0.5 and 1.5 seconds in turn: mean 1, deviation 0.5.
+        // Intervals alternate between 0.5 and 1.5 seconds, for a mean of 1 and a deviation of 0.5.
         var time = 0.0
         for step in 0..<41 {
             detector.hear(at: at(time))

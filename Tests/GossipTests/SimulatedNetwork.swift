@@ -2,15 +2,15 @@ import Primitives
 
 @testable import Gossip
 
-/// Nodes under virtual time, and datagrams between them that are lost, late, doubled and overtaken. One seed,
-/// one run.
+/// Nodes under virtual time, on a network that drops, delays, duplicates and reorders datagrams. The seed
+/// determines the run.
 final class SimulatedNetwork {
     struct Node {
         var membership: Membership
         var events: Events
         var isUp = true
         var isPaused = false
-        /// What came while the process stood still, as in a socket's buffer.
+        /// The datagrams that arrived while the process was paused, as in a socket buffer.
         var waiting: [(from: NodeID, payload: [UInt8])] = []
         var wakesAt = Instant.never
         var process: UInt64 = 1
@@ -28,7 +28,7 @@ final class SimulatedNetwork {
     var duplication = 0.0
     var reordering = 0.0
     var delay = Instant.Span.milliseconds(1)..<Instant.Span.milliseconds(10)
-    /// Whether datagrams from the first to the second one are dropped.
+    /// Returns whether datagrams from the first node to the second are dropped.
     var isCut: (NodeID, NodeID) -> Bool = { _, _ in false }
     private(set) var transitions: [(observer: NodeID, what: MemberTransition)] = []
     private(set) var delivered: [(at: NodeID, event: EventID, when: Instant)] = []
@@ -83,7 +83,7 @@ final class SimulatedNetwork {
         now = end
     }
 
-    /// Runs until something holds, and says how long that took; nil if it did not happen within `limit`.
+    /// Runs until a condition holds and returns the elapsed time, or nil if `limit` passed first.
     func run(atMost limit: Instant.Span, until isSo: () -> Bool) -> Instant.Span? {
         let start = now
         while !isSo() {
@@ -213,7 +213,7 @@ final class SimulatedNetwork {
             topic: topic, body: body, ttl: .seconds(600), at: now, into: &effects)
     }
 
-    // MARK: Looking
+    // MARK: Queries
 
     func state(of member: Int, at observer: Int) -> MemberState? {
         nodes[observer].membership.state(of: Self.id(member))
@@ -223,19 +223,19 @@ final class SimulatedNetwork {
         nodes[observer].membership.view(at: now).members.first { $0.id == Self.id(member) }
     }
 
-    /// Whether all living nodes but the member itself believe this of it.
+    /// Returns whether all other running nodes see the member in this state.
     func allBelieve(_ state: MemberState, of member: Int) -> Bool {
         nodes.indices.allSatisfy { place in
             place == member || !nodes[place].isUp || self.state(of: member, at: place) == state
         }
     }
 
-    /// Whether all living nodes take all living nodes for alive.
+    /// Whether all running nodes consider each other alive.
     var isWhole: Bool {
         nodes.indices.allSatisfy { !nodes[$0].isUp || allBelieve(.alive, of: $0) }
     }
 
-    /// How often a node was taken for dead in the eyes of one that found so itself.
+    /// The number of times that a node declared a member dead after its own suspicion timed out.
     var verdicts: Int {
         transitions.count {
             if case .suspicionExpired = $0.what.cause { return true }

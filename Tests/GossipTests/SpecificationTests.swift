@@ -3,7 +3,7 @@ import Testing
 
 @testable import Gossip
 
-/// What is said of membership is what it does.
+/// Checks that the failure detector matches its specification.
 @Suite struct `Specification of membership` {
     private static func text(_ from: String, _ to: String, _ cause: String) -> String {
         "\(from) -> \(to): \(cause)"
@@ -16,7 +16,7 @@ import Testing
             })
     }
 
-    /// Nodes crash, come back, leave and are cut off, while datagrams get lost.
+    /// Nodes crash, restart, leave and are partitioned while datagrams are lost.
     private static func trouble(seed: UInt64) -> SimulatedNetwork {
         let network = SimulatedNetwork(6, seed: seed)
         var random = SeededGenerator(seed: seed)
@@ -43,7 +43,7 @@ import Testing
         return network
     }
 
-    /// What takes a clock that was set back, or a rumour that overtakes all others.
+    /// Produces the transitions that need a clock that was set back, or an update that overtakes all others.
     private static func rareSteps() -> Set<String> {
         var seen: Set<String> = []
         let (own, member, other) = (NodeID(1), NodeID(2), NodeID(3))

@@ -7,7 +7,7 @@ import Primitives
 import TLS
 import Testing
 
-/// A folder with an authority's certificates, as `parley certs` writes them.
+/// A directory with an authority's certificates, as `parley certs` writes them.
 private final class Certificates {
     let folder: String
     let authority: CertificateAuthority
@@ -45,7 +45,7 @@ private final class Certificates {
         return try ServerSecrets(files)
     }
 
-    /// A client that believes the authority, and shows a certificate if it has a name.
+    /// Returns a client that trusts the authority, and presents a certificate if `name` is set.
     func client(_ name: String? = nil) -> HTTPClient {
         var files = ClientFiles()
         files.authorities = "\(folder)/ca.crt"
@@ -120,7 +120,7 @@ private final class Certificates {
         let server = try TestServer(secrets: secrets)
         var old = certificates.client()
         _ = try old.perform(HTTPCall("GET", "https://\(server.address)/who"))
-        // The next one is not good for this address.
+        // The next certificate is not valid for this address.
         try certificates.make(.node(name: "n1", hosts: ["elsewhere.example"]), as: "n1")
         #expect(secrets.refresh().hasChanged)
         #expect(try old.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
@@ -341,7 +341,7 @@ private final class Certificates {
         let server = try TestServer(secrets: try certificates.secrets())
         var client = certificates.client()
         let bytes = (0..<70_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
-        // Around what is fetched ahead, and over several records.
+        // Use sizes around the read-ahead limit, and sizes that span several records.
         for count in Array(1_750...2_050) + stride(from: 14_000, to: bytes.count, by: 1_499) {
             let body = Array(bytes[..<count])
             #expect(

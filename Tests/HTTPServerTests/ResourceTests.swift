@@ -75,7 +75,7 @@ import Testing
         )
         let first = [try Client(server), try Client(server)]
         #expect(server.reaches { $0.openConnections == 2 })
-        // They say nothing, and give way to others.
+        // These clients send nothing, and are evicted in favour of others.
         let silent = [try Client(server), try Client(server), try Client(server)]
         #expect(server.reaches { $0.openConnections == 5 })
         let rightful = [try Client(server), try Client(server)]
@@ -146,7 +146,7 @@ import Testing
             guard client.expects("/a?") else { exit(2) }
             let waiting = try Client(server)
             guard server.reaches({ $0.openConnections == 2 }) else { exit(3) }
-            // Sockets that connect later find no descriptor on the server's side, which is the same process.
+            // Later connections exhaust the server's descriptors, since it runs in the same process.
             var spares: [Int32] = []
             for _ in 0..<50 { spares.append(socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)) }
             var limit = rlimit(rlim_cur: rlim_t((spares.max() ?? 0) + 1), rlim_max: 20_000)
@@ -250,7 +250,7 @@ import Testing
         wheel.advance(to: start + .seconds(100), into: &due)
         #expect(due.map(\.slot) == [7])
         #expect(due.map(\.tick) == [tick])
-        // The past counts as the next tick.
+        // A past deadline maps to the next tick.
         wheel.insert(8, at: wheel.tick(for: .zero))
         #expect(wheel.deadline <= start + .seconds(100) + Instant.Span(nanoseconds: DeadlineWheel.tick))
     }

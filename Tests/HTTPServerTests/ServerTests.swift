@@ -47,7 +47,7 @@ import Testing
         let client = try Client(server)
         client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\nGET /next HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(server.reaches { $0.waiting == 1 })
-        // More than the server buffers while a request is under way: it must not read it all.
+        // Send more than the server buffers during a request. It must not read all of it.
         client.send(String(repeating: "GET /more HTTP/1.1\r\nHost: x\r\n\r\n", count: 3000))
         usleep(50_000)
         let before = server.now
@@ -99,7 +99,7 @@ import Testing
             #expect(server.reaches { $0.waiting == 0 && $0.openConnections == 0 })
         }
         #expect(server.now.closed == 20)
-        // A reset in the middle of a body, and one while the answer is on its way.
+        // Reset once in the middle of a request body, and once during the response.
         for request in [
             "PUT /x HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nabc",
             "GET /big?3000000 HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -145,7 +145,7 @@ import Testing
     @Test func `a client that never reads is dropped at the write deadline`() throws {
         var limits = Limits()
         limits.writeTimeout = .milliseconds(200)
-        // More than the kernel takes for a client that does not read.
+        // More than the kernel buffers for a client that does not read.
         limits.outputBuffer = 16 * 1024 * 1024
         let server = try TestServer(limits: limits)
         let client = try Client(server)
@@ -169,7 +169,7 @@ import Testing
             if sent > 0, sent == last { break }
             last = sent
         }
-        // What the receiver's window takes, and what may wait for it.
+        // The receiver's window plus the allowed unsent bytes.
         #expect(last > 10_000 && last < 600_000, "\(last) bytes were taken")
         #expect(client.countToEnd() > 8_000_000)
     }
@@ -226,7 +226,7 @@ import Testing
         }
         vanishing.vanish()
         if whileTold {
-            // What is under way keeps the kernel from asking whether the client is there.
+            // Unacknowledged data stops the kernel from sending keepalive probes.
             let other = try Client(server)
             other.send("GET /tell?news HTTP/1.1\r\nHost: x\r\n\r\n")
             #expect(staying.read { $0.contains("news") }.contains("news"))

@@ -1,4 +1,4 @@
-// A server on a thread of its own, whose answers are chosen by the path, and a client that is nothing but a socket.
+// A server on its own thread that responds according to the path, and a raw socket client.
 
 import Glibc
 import HTTP
@@ -8,7 +8,7 @@ import Primitives
 import Synchronization
 import TLS
 
-/// What a test can see of the server.
+/// The server state that tests can observe.
 struct Status: Sendable {
     var counters = HTTPServer.Counters()
     var openConnections = 0
@@ -54,7 +54,7 @@ final class TestServer: Sendable {
 
     var now: Status { status.value.withLock { $0 } }
 
-    /// Waits until what the server is at fits, at most ten seconds.
+    /// Waits up to ten seconds for the server's status to satisfy the condition.
     func reaches(_ condition: (Status) -> Bool) -> Bool {
         for _ in 0..<10_000 {
             if condition(now) { return true }
@@ -75,7 +75,7 @@ private struct TestLoop: ~Copyable {
     let shared: Shared
     var status = Status()
     var waiting: [ConnectionID] = []
-    /// How many bytes each stream that is poured is still to be given.
+    /// The number of bytes still to be written to each bulk stream.
     var poured: [ConnectionID: Int] = [:]
 
     init(
@@ -213,7 +213,7 @@ private struct TestLoop: ~Copyable {
 }
 
 extension TestLoop {
-    /// Gives a stream its next piece, and waits until that is written.
+    /// Writes the next chunk of a stream, and waits for it to drain.
     private mutating func pour(_ id: ConnectionID, _ now: Instant, _ inbox: inout [Inbound]) {
         guard let rest = poured[id] else { return }
         poured[id] = max(0, rest - 8192)
@@ -227,7 +227,7 @@ extension TestLoop {
     }
 }
 
-/// A client that says exactly what the test says.
+/// A client that sends exactly the bytes that the test specifies.
 final class Client {
     private var socket: Descriptor?
     let number: Int32
@@ -247,7 +247,7 @@ final class Client {
         close()
     }
 
-    /// From now on the client's machine hears nothing and says nothing, as if it had lost its power.
+    /// Drops all of the client's packets from now on, as if its machine had lost power.
     func vanish() {
         // Classic BPF: the one instruction `ret 0` drops every segment.
         var filter: UInt64 = 6
@@ -260,7 +260,7 @@ final class Client {
 
     func finishSending() { shutdown(number, Int32(SHUT_WR)) }
 
-    /// Sends everything, waiting for room; false if the connection broke.
+    /// Sends all bytes, waiting for buffer space. Returns false if the connection broke.
     @discardableResult
     func send(_ text: String) -> Bool { send(Array(text.utf8)) }
 
@@ -287,7 +287,8 @@ final class Client {
         poll(&wanted, 1, milliseconds)
     }
 
-    /// Reads until the condition holds, the server ends the connection, or ten seconds have passed without a byte.
+    /// Reads until the condition holds, the server ends the connection, or ten seconds have passed without a
+    /// byte.
     func read(until condition: (String) -> Bool) -> String {
         var buffer = [UInt8](repeating: 0, count: 65_536)
         while !condition(String(decoding: received, as: UTF8.self)) {
@@ -307,10 +308,10 @@ final class Client {
         return String(decoding: received, as: UTF8.self)
     }
 
-    /// One response with a `Content-Length` whose body is `body`.
+    /// Reads one response with a `Content-Length`, and returns whether its body is `body`.
     func expects(_ body: String) -> Bool { read { $0.hasSuffix("\r\n\r\n\(body)") }.hasSuffix(body) }
 
-    /// How many bytes come until the server ends the connection.
+    /// Returns the number of bytes received until the server closes the connection.
     func countToEnd() -> Int {
         var buffer = [UInt8](repeating: 0, count: 65_536)
         var sum = 0

@@ -103,11 +103,12 @@ import Testing
         let exchange = Exchange("GET / HTTP/1.1\r\n\r\n")
         #expect(
             exchange.output
-                == "HTTP/1.1 400 Bad Request\r\nServer: parley/test\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\n"
-                + "Content-Type: application/problem+json\r\nCache-Control: no-store\r\n"
-                + "X-Content-Type-Options: nosniff\r\nContent-Length: 150\r\nConnection: close\r\n\r\n"
+                == "HTTP/1.1 400 Bad Request\r\nServer: parley/test\r\nDate: Thu, 01 Jan 1970 00:00:00 "
+                + "GMT\r\nContent-Type: application/problem+json\r\nCache-Control: "
+                + "no-store\r\nX-Content-Type-Options: nosniff\r\nContent-Length: 155\r\nConnection: "
+                + "close\r\n\r\n"
                 + #"{"type":"/problems/bad_request","code":"bad_request","title":"Bad request","status":400,"#
-                + #""detail":"there is no Host line","applied":"no","retry":"no"}"# + "\n")
+                + #""detail":"the Host header is missing","applied":"no","retry":"no"}"# + "\n")
     }
 
     // MARK: Streams

@@ -1,7 +1,7 @@
 import HTTP
 import Testing
 
-/// Chunked bodies of the hostile-input catalogue.
+/// Hostile chunked bodies.
 @Suite struct ChunkTests {
     static func put(_ body: String) -> String {
         "PUT /a HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n" + body
@@ -80,7 +80,10 @@ import Testing
         ] {
             let length = "PUT \(path) HTTP/1.1\r\nHost: h\r\nContent-Length: 8\r\n\r\n12345678"
             let chunked =
-                "PUT \(path) HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n8\r\n12345678\r\n0\r\n\r\n"
+                """
+                PUT \(path) HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: \
+                chunked\r\n\r\n8\r\n12345678\r\n0\r\n\r\n
+                """
             for text in [length, chunked] {
                 let exchange = Exchange(text, limits: limits)
                 #expect(exchange.requests == (served ? ["put \(path) 12345678"] : []))

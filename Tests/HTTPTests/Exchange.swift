@@ -2,17 +2,17 @@ import HTTP
 import Primitives
 import Testing
 
-/// What became of some input: the requests that surfaced, the bytes that were answered, and the end.
+/// The result of some input: the parsed requests, the response bytes, and whether the connection ended.
 struct Exchange: Equatable {
     var requests: [String] = []
     var output = ""
     var isEnded = false
 
-    /// Where the tests' time stands still.
+    /// The fixed time of these tests.
     static let moment = Moment(now: .zero, wallTime: WallTime(milliseconds: 0), server: "parley/test")
     static let goodRequest = "GET /canary HTTP/1.1\r\nHost: h\r\n\r\n"
 
-    /// Feeds the segments to a connection and answers every request with its own description.
+    /// Feeds the segments to a connection and responds to every request with its own description.
     init(_ segments: [[UInt8]], limits: Limits = Limits(), ending: Bool = false) {
         var connection = Connection(limits: limits, at: Exchange.moment)
         for segment in segments {
@@ -51,8 +51,8 @@ struct Exchange: Equatable {
         return text
     }
 
-    /// Every way to cut `bytes` that a test tries: whole, byte by byte, and in two at every place (at some
-    /// hundred places of a long text).
+    /// Returns the segmentations of `bytes` to test: whole, byte by byte, and split in two at every offset (a
+    /// few hundred offsets for long input).
     static func segmentations(of bytes: [UInt8]) -> [[[UInt8]]] {
         var all: [[[UInt8]]] = [[bytes]]
         if bytes.count <= 3000 { all.append(bytes.map { [$0] }) }
@@ -63,14 +63,14 @@ struct Exchange: Equatable {
     }
 }
 
-/// A row of a hostile-input table: its name in the catalogue, the input, and what must become of it.
+/// A hostile-input test case: its name, the input and the expected result.
 struct Case: CustomTestStringConvertible, Sendable {
     enum Outcome: Sendable {
-        /// These requests surface, and the connection stays open.
+        /// These requests are parsed, and the connection stays open.
         case served([String])
-        /// These requests surface, and the connection ends.
+        /// These requests are parsed, and the connection ends.
         case servedAndClosed([String])
-        /// After these requests an error with this status and code is answered, and the connection ends.
+        /// After these requests an error with this status and code is sent, and the connection ends.
         case refused(Int, String, after: [String] = [])
     }
 
@@ -91,7 +91,7 @@ struct Case: CustomTestStringConvertible, Sendable {
         Case(name, input, .refused(400, "bad_request"))
     }
 
-    /// Plays the input in every segmentation, alone and with a good request behind it.
+    /// Tests the input in every segmentation, alone and followed by a valid request.
     func check(limits: Limits = Limits()) {
         let alone = Exchange([input], limits: limits)
         check(alone, canary: false)

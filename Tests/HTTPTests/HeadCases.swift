@@ -1,4 +1,4 @@
-/// Request lines and header fields of the hostile-input catalogue.
+/// Hostile request lines and header fields.
 enum HeadCases {
     static func get(
         _ lines: String = "", target: String = "/a", version: String = "1.1", host: String = "Host: h\r\n"

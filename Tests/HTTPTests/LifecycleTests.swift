@@ -2,7 +2,7 @@ import HTTP
 import Primitives
 import Testing
 
-/// A connection whose clock the test turns.
+/// A connection whose clock the test controls.
 struct Played {
     var moment = Moment(now: .zero, wallTime: WallTime(milliseconds: 0), server: "parley/test")
     var connection: Connection
@@ -17,7 +17,7 @@ struct Played {
         connection.respond(Response(status: status, body: Array(body.utf8)), at: moment)
     }
 
-    /// Lets time pass up to the deadline that is expected, and then expires.
+    /// Checks the expected deadline, advances to it and fires the timeout.
     mutating func expire(after seconds: Int) {
         let due = moment.now + .seconds(seconds)
         #expect(connection.deadline == due)
@@ -35,7 +35,7 @@ struct Played {
         moment.advance(to: moment.now + .milliseconds(milliseconds), wallTime: WallTime(milliseconds: 0))
     }
 
-    /// What waits to be written, which is thereby written.
+    /// Drains and returns the pending output.
     mutating func sent() -> String {
         let text = String(decoding: connection.output, as: UTF8.self)
         connection.wrote(connection.outputCount, at: moment)
@@ -79,7 +79,7 @@ struct Played {
         #expect(admitted.connection.nextRequest() != nil)
     }
 
-    // MARK: The client's end
+    // MARK: Close by the client
 
     @Test(arguments: [
         "", "GET /a HT", put + "\r\nhel",
@@ -255,7 +255,7 @@ struct Played {
         #expect(!played.connection.shouldClose)
     }
 
-    // MARK: The server's end
+    // MARK: Close by the server
 
     @Test func `H89: after a refusal reading stops, then lingers for 16 MiB or a second`() {
         for byTime in [true, false] {

@@ -2,13 +2,19 @@ import HTTP
 import Primitives
 import Testing
 
-/// However damaged the input and however it is cut: the same requests, the same output, the same end.
+/// For any corruption of the input, every segmentation must give the same requests, output and final state.
 @Suite struct SegmentationTests {
     static let seeds = [
         "GET / HTTP/1.1\r\nHost: h\r\n\r\n",
-        "\r\nGET /kv/a%2fb?wait=30s HTTP/1.1\r\nHost: h:7070\r\nIf-None-Match: \"42\"\r\nConnection: keep-alive\r\n\r\n",
+        """
+        \r\nGET /kv/a%2fb?wait=30s HTTP/1.1\r\nHost: h:7070\r\nIf-None-Match: \"42\"\r\nConnection: \
+        keep-alive\r\n\r\n
+        """,
         "PUT /kv/x HTTP/1.1\r\nHost: h\r\nContent-Length: 11\r\nExpect: 100-continue\r\n\r\nhello world",
-        "POST /kv HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n5;x=y\r\nhello\r\nA\r\n0123456789\r\n0\r\nX: y\r\n\r\n",
+        """
+        POST /kv HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: \
+        chunked\r\n\r\n5;x=y\r\nhello\r\nA\r\n0123456789\r\n0\r\nX: y\r\n\r\n
+        """,
         "HEAD http://h/a HTTP/1.1\r\nHost: h\r\n\r\n",
         "DELETE /kv/a HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: 2\r\n\r\nhi",
         "OPTIONS * HTTP/1.1\r\nHost: [::1]:80\r\n\r\n",

@@ -2,7 +2,8 @@ import Foundation
 import JSON
 import Testing
 
-/// The files of JSONTestSuite: `y_` must be accepted, `n_` refused, `i_` is ours to decide and pinned here.
+/// The files of JSONTestSuite: `y_` must be accepted, `n_` must be rejected, and `i_` is
+/// implementation-defined and pinned here.
 @Suite struct CorpusTests {
     static let folder = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
         .appendingPathComponent("../../../shared/corpora/json").standardizedFileURL
@@ -11,13 +12,13 @@ import Testing
         (try? FileManager.default.contentsOfDirectory(atPath: folder.path))?
         .filter { $0.hasSuffix(".json") }.sorted() ?? []
 
-    /// Files that the suite accepts and we refuse.
+    /// Files that the suite accepts and we reject.
     static let refused: [String: JSONError.Reason] = [
         "y_object_duplicated_key.json": .duplicateName,
         "y_object_duplicated_key_and_value.json": .duplicateName,
     ]
 
-    /// The undecided files that we accept; all others are refused.
+    /// The implementation-defined files that we accept. All others are rejected.
     static let accepted: Set<String> = [
         "i_number_double_huge_neg_exp.json",
         "i_number_real_underflow.json",

@@ -1,14 +1,14 @@
 import Linearizability
 import Primitives
 
-/// Tries every order of a small history. Slow, and plain enough to be believed.
+/// Tries every order of a small history. It is slow, but simple enough to trust.
 struct BruteForce {
     enum Mode {
-        /// Revisions count: an operation that told one is at that place.
+        /// A reported revision fixes an operation's position.
         case revisions
-        /// Nothing counts but times and what was told; the histories tell no revisions.
+        /// Only times and values matter; the histories contain no revisions.
         case values
-        /// Revisions are names of versions that may stand for any others, one for one.
+        /// Revisions are opaque identifiers that may be renamed one-to-one.
         case names
     }
 
@@ -17,7 +17,7 @@ struct BruteForce {
     private let isExclusive: Bool
     private let highest: UInt64
     private var isDone: [Bool]
-    /// In the mode `names`: told revisions by those of the store, and back.
+    /// In `names` mode, the mapping between reported and actual revisions, in both directions.
     private typealias Names = (told: [UInt64: UInt64], actual: [UInt64: UInt64])
 
     static func isLinearizable(_ history: History, _ mode: Mode) -> Bool {
@@ -52,7 +52,7 @@ struct BruteForce {
         return false
     }
 
-    /// Whether everything that precedes an operation is done. Reads of the past are preceded by nothing.
+    /// Returns whether all predecessors of an operation are done. Stale and historical reads have none.
     private func isNext(_ index: Int) -> Bool {
         let operation = operations[index]
         if operation.freshness != .linearizable { return true }
@@ -81,7 +81,7 @@ struct BruteForce {
         }
         var store = store
         if let place = operation.pinned {
-            // Others may have raised the revision unless they are known not to have.
+            // Outside writers may have raised the revision, unless the history is exclusive.
             let before = operation.changes ? place - 1 : place
             guard isExclusive ? store.revision == before : store.revision <= before else { return [] }
             store.revision = before
@@ -94,8 +94,8 @@ struct BruteForce {
         return told.fits(store.apply(operation.action)) ? [(store, names)] : []
     }
 
-    /// The revisions that a write can have which does not tell it. Above all that anybody names one is as good
-    /// as another.
+    /// Returns the possible revisions of a write that reports none. Revisions above the highest one mentioned
+    /// are interchangeable.
     private func revisions(after store: PlainStore) -> ClosedRange<UInt64> {
         let next = store.revision + 1
         return next...(isExclusive ? next : max(next, highest + 1))
@@ -113,8 +113,8 @@ struct BruteForce {
         }
         guard mode == .names else { return told.fits(actual) ? [(next, names)] : [] }
         if told.revisions.count != actual.revisions.count { return [] }
-        // The revision of a condition that was told by nobody yet can be any; then it can not be checked here,
-        // and such histories are not made.
+        // A condition on a revision that has not been reported yet cannot be checked here, so the generator
+        // avoids such histories.
         for (name, real) in zip(told.revisions, actual.revisions) {
             guard let name else { continue }
             guard let real else { return [] }
@@ -138,7 +138,7 @@ extension HistoryOperation {
         }
     }
 
-    /// Whether the answer says that something changed.
+    /// Whether the response reports a change.
     var changes: Bool {
         guard case .ok(let answer, _) = outcome else { return false }
         return switch answer {
@@ -152,13 +152,13 @@ extension HistoryOperation {
 
     private var isDry: Bool { if case .transaction(_, dry: true) = action { true } else { false } }
 
-    /// The revision at which it must stand.
+    /// The revision that fixes the operation's position.
     var pinned: UInt64? {
         guard case .ok(let answer, let seen) = outcome else { return nil }
         if changes { return answer.made }
         switch freshness {
         case .at(let revision):
-            // What reflects another revision than was asked for stands nowhere.
+            // A response that reflects a different revision than requested has no valid position.
             return seen == nil || seen == revision ? revision.rawValue : 0
         case .stale: return seen?.rawValue
         case .linearizable: return nil
@@ -172,7 +172,7 @@ extension HistoryOperation {
 }
 
 extension HistoryOperation.Action {
-    /// The revisions that its conditions name.
+    /// The revisions in the action's conditions.
     var named: [UInt64] {
         switch self {
         case .put(_, _, .revision(let revision)), .delete(_, .revision(let revision), _): [revision.rawValue]
@@ -181,7 +181,7 @@ extension HistoryOperation.Action {
         }
     }
 
-    /// The condition's revision as the store knows it.
+    /// Returns the action with its condition's revision mapped to the store's.
     func renamed(_ actual: [UInt64: UInt64]) -> HistoryOperation.Action {
         func rename(_ condition: HistoryOperation.Condition?) -> HistoryOperation.Condition? {
             guard case .revision(let name)? = condition else { return condition }
@@ -197,7 +197,7 @@ extension HistoryOperation.Action {
 }
 
 extension HistoryOperation.Answer {
-    /// The revision that the change made, if it is told.
+    /// The revision that the write created, if reported.
     var made: UInt64? {
         switch self {
         case .written(let revision, _, _), .deleted(_, let revision), .incremented(_, let revision, _):
@@ -211,7 +211,7 @@ extension HistoryOperation.Answer {
         }
     }
 
-    /// All revisions in their order, nil where one is not told.
+    /// All revisions in order, with nil for those not reported.
     var revisions: [UInt64?] {
         func of(_ sighting: HistoryOperation.Sighting) -> [UInt64?] {
             [sighting.revision?.rawValue, sighting.createRevision?.rawValue]
@@ -233,7 +233,7 @@ extension HistoryOperation.Answer {
         }
     }
 
-    /// The answer with no revision told.
+    /// The response with all revisions removed.
     var withoutRevisions: HistoryOperation.Answer {
         func strip(_ sighting: HistoryOperation.Sighting) -> HistoryOperation.Sighting {
             HistoryOperation.Sighting(value: sighting.value, version: sighting.version)

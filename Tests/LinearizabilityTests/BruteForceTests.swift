@@ -3,10 +3,9 @@ import Linearizability
 import Primitives
 import Testing
 
-/// Small histories, good ones and ones with something changed at random, judged by trying every order.
+/// Compares the checkers with brute force on small histories, both valid and randomly mutated.
 ///
-/// `PARLEY_TRIALS` in the environment is how many there are of each kind; a release build does 20,000 in
-/// minutes.
+/// `PARLEY_TRIALS` sets the number of histories of each kind. A release build checks 20,000 in minutes.
 @Suite struct BruteForceTests {
     private static let trials = ProcessInfo.processInfo.environment["PARLEY_TRIALS"].flatMap(UInt64.init)
 
@@ -26,7 +25,7 @@ import Testing
         return Mutation.mutated(Generator.history(options, seed: seed), &random)
     }
 
-    /// A history that tells no revisions.
+    /// Generates a history without revisions.
     private static func register(_ options: Generator.Options, _ seed: UInt64) -> History {
         var options = options
         options.isRegister = true
@@ -45,13 +44,13 @@ import Testing
             let judgement = judge(history, shortening: 0)
             figures.add(isGood, judgement)
             expect(judgement.verdict, isGood, history, seed)
-            // Neither of the two convicts what is good, nor do they contradict each other.
+            // Neither checker rejects a valid history, and they never contradict each other.
             if isGood {
                 #expect(!judgement.revisions.isViolation && !judgement.search.isViolation, "seed \(seed)")
                 #expect(!checkLinearizability(history, scope: .whole, shortening: 0).isViolation)
             }
             #expect(judgement.agreement != .contradiction, "seed \(seed)")
-            // The replay is exact by itself wherever it can tell.
+            // The replay alone is exact whenever it reaches a verdict.
             if case .undecided(.budget) = judgement.revisions {
                 Issue.record("seed \(seed): the replay is in doubt")
             }
@@ -88,7 +87,7 @@ import Testing
             let isGood = BruteForce.isLinearizable(history, .values)
             if !isGood { bad += 1 }
             expect(checkLinearizability(history, scope: .whole, shortening: 0), isGood, history, seed)
-            // Key by key less is seen, but nothing that is not there.
+            // Per-key checking may miss violations but never reports a false one.
             if isGood { expect(checkLinearizability(history, shortening: 0), true, history, seed) }
         }
         print("several keys: \(bad) of \(count) are bad")
@@ -122,7 +121,7 @@ import Testing
     }
 }
 
-/// Who convicted how many.
+/// Counts the violations that each checker found.
 private struct Figures {
     private(set) var all: UInt64 = 0
     private(set) var bad: UInt64 = 0

@@ -2,7 +2,7 @@ import Linearizability
 import Primitives
 import Testing
 
-/// Histories small enough to be judged by eye.
+/// Histories small enough to verify by inspection.
 @Suite struct CheckerTests {
     @Test func `an empty history is linearizable`() {
         #expect(judge(History([])).verdict == .linearizable)

@@ -1,7 +1,7 @@
 import Linearizability
 import Testing
 
-/// Histories of etcd that Jepsen recorded, with the verdicts that porcupine gives them.
+/// Histories that Jepsen recorded from etcd, with Porcupine's verdicts.
 @Suite struct CorpusTests {
     @Test(.enabled(if: !JepsenLog.verdicts.isEmpty, "the corpus is not beside the repository"))
     func `every history of the corpus has its verdict`() throws {

@@ -1,8 +1,8 @@
 import Linearizability
 import Primitives
 
-/// Ways to make a good history bad so that nobody can doubt it. Each answers nil if the history has no place for
-/// it. They rely on values that are written once.
+/// Ways to make a valid history definitely invalid. Each returns nil if it does not apply to the history.
+/// They assume that each value is written once.
 enum Damage: String, CaseIterable {
     case dropped, swapped, stale, duplicate, lostCondition, splitTimeline, label
 
@@ -18,7 +18,7 @@ enum Damage: String, CaseIterable {
         }
     }
 
-    // MARK: Parts
+    // MARK: Helpers
 
     private struct Read {
         var index: Int
@@ -28,7 +28,7 @@ enum Damage: String, CaseIterable {
         var value: [UInt8] { sighting.value! }
     }
 
-    /// Linearizable gets that found something which a put with this value wrote.
+    /// Returns the linearizable gets that found a value written by a put.
     private static func reads(_ history: History) -> [Read] {
         history.operations.enumerated().compactMap { index, operation in
             guard case .get(let key, .linearizable) = operation.action,
@@ -58,7 +58,7 @@ enum Damage: String, CaseIterable {
         list.isEmpty ? nil : list[Int(random.next(below: UInt64(list.count)))]
     }
 
-    /// An operation after all others.
+    /// Appends an operation after all others.
     private static func appended(
         _ history: History, _ action: HistoryOperation.Action, _ outcome: HistoryOperation.Outcome,
         step: Int64 = 1
@@ -70,16 +70,16 @@ enum Damage: String, CaseIterable {
             returned: last + 10 * step + 5, outcome: outcome)
     }
 
-    // MARK: Ways
+    // MARK: Kinds of damage
 
-    /// The write of a value that was read is missing.
+    /// Removes the write of a value that was read.
     private static func drop(_ history: History, _ random: inout SeededGenerator) -> History? {
         guard let read = pick(reads(history), &random), let writer = writer(of: read.value, read.key, history)
         else { return nil }
         return replacing(history) { $0.remove(at: writer) }
     }
 
-    /// Two reads of one key, one after the other, saw two values in the wrong order.
+    /// Makes two consecutive reads of one key see their values in the wrong order.
     private static func swap(_ history: History, _ random: inout SeededGenerator) -> History? {
         let reads = reads(history)
         var pairs: [(Read, Read)] = []
@@ -98,7 +98,7 @@ enum Damage: String, CaseIterable {
         }
     }
 
-    /// A read long after the end of all sees a value that was overwritten before.
+    /// Adds a final read that sees an overwritten value.
     private static func makeStale(_ history: History, _ random: inout SeededGenerator) -> History? {
         let reads = reads(history)
         let olds = reads.filter { read in
@@ -113,7 +113,7 @@ enum Damage: String, CaseIterable {
         }
     }
 
-    /// One value was written twice: it was seen again, at another revision, after another one.
+    /// Makes a write appear to apply twice: its value reappears at a later revision after being overwritten.
     private static func duplicate(_ history: History, _ random: inout SeededGenerator) -> History? {
         guard let stale = makeStale(history, &random), var last = stale.operations.last,
             case .get(let key, _) = last.action, case .ok(.found(var sighting), _) = last.outcome
@@ -127,7 +127,7 @@ enum Damage: String, CaseIterable {
         return replacing(stale) { $0[$0.count - 1] = last }
     }
 
-    /// Two puts succeeded although only one can have found the revision that both named.
+    /// Makes two puts succeed that are conditional on the same revision.
     private static func loseCondition(_ history: History, _ random: inout SeededGenerator) -> History? {
         let winners = history.operations.filter { operation in
             if case .put(_, _, .revision) = operation.action { operation.changes } else { false }
@@ -144,7 +144,7 @@ enum Damage: String, CaseIterable {
         }
     }
 
-    /// Two halves of a cluster go on by themselves, and clients see now one, now the other.
+    /// Simulates split brain: clients alternate between two diverging halves of a cluster.
     private static func split(_ history: History) -> History? {
         let highest = history.operations.flatMap(\.allRevisions).max() ?? 1
         let key = Array("split".utf8)
@@ -168,7 +168,7 @@ enum Damage: String, CaseIterable {
         }
     }
 
-    /// A write that was seen is labelled as not applied.
+    /// Reports an observed write as not applied.
     private static func lie(_ history: History, _ random: inout SeededGenerator) -> History? {
         guard let read = pick(reads(history), &random), let writer = writer(of: read.value, read.key, history)
         else { return nil }

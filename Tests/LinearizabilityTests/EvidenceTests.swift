@@ -2,7 +2,7 @@ import Linearizability
 import Primitives
 import Testing
 
-/// The evidence against a history: short, wrong by itself, and made with bounded work.
+/// Tests that counterexamples are short, invalid by themselves, and found with bounded work.
 @Suite struct EvidenceTests {
     private static func history(_ seed: UInt64, operations: Int = 40) -> History {
         var options = Generator.Options()
@@ -46,7 +46,7 @@ import Testing
         #expect(!whole.isMinimal && !part.isMinimal && short.isMinimal)
         #expect(whole.operations.count >= part.operations.count)
         #expect(part.operations.count > short.operations.count && short.operations.count <= 4)
-        let note = "not minimal: the limit of the work on the evidence was reached\n"
+        let note = "not minimal: the shrinking budget ran out\n"
         #expect(part.text.hasSuffix(note) && !short.text.contains("not minimal"))
         #expect(checkLinearizability(History(part.operations), shortening: 0).isViolation)
     }
@@ -61,7 +61,7 @@ import Testing
 }
 
 extension History {
-    /// What is left if only some answers must be explained: other reads are nothing, other writes are in doubt.
+    /// Keeps only these responses. Other reads are removed, and other writes get unknown outcomes.
     fileprivate func keeping(_ ids: Set<Int>) -> History {
         History(
             operations.compactMap { operation in

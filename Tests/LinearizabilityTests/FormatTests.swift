@@ -58,34 +58,34 @@ import Testing
 
     @Test(arguments: [
         ("", 1, "the file is empty; it must begin with a header"),
-        ("{}\n", 1, "there is no member \"parley_history\""),
-        (#"{"parley_history":2}"#, 1, "the form's version is not 1"),
-        (#"{"parley_history":1,"x":1}"#, 1, "the member \"x\" has no place here"),
+        ("{}\n", 1, "missing member \"parley_history\""),
+        (#"{"parley_history":2}"#, 1, "the format version is not 1"),
+        (#"{"parley_history":1,"x":1}"#, 1, "unexpected member \"x\""),
         ("[]", 1, "a JSON object is expected"),
         ("{", 1, "the text ends too early (at byte 1)"),
         ("H\n\n", 2, "the text ends too early (at byte 0)"),
-        ("H\n{\"id\":1}", 2, "there is no member \"client\""),
-        ("H\nG", 2, "there is no member \"outcome\""),
-        ("H\nO{\"absent\":true},\"z\":0}", 2, "the member \"z\" has no place here"),
-        ("H\nO{\"absent\":true,\"value\":\"\"}}", 2, "the member \"value\" has no place here"),
-        ("H\nO{}}", 2, "there is no member \"value\""),
+        ("H\n{\"id\":1}", 2, "missing member \"client\""),
+        ("H\nG", 2, "missing member \"outcome\""),
+        ("H\nO{\"absent\":true},\"z\":0}", 2, "unexpected member \"z\""),
+        ("H\nO{\"absent\":true,\"value\":\"\"}}", 2, "unexpected member \"value\""),
+        ("H\nO{}}", 2, "missing member \"value\""),
         ("H\nO{\"value\":7}}", 2, "\"value\" must be a string"),
-        ("H\nO{\"value\":\"\",\"value_b64\":\"\"}}", 2, "both \"value\" and \"value_b64\" are there"),
+        ("H\nO{\"value\":\"\",\"value_b64\":\"\"}}", 2, "both \"value\" and \"value_b64\" are present"),
         ("H\nO{\"value_b64\":\"?\"}}", 2, "\"value_b64\" must be padded base 64"),
         (
             "H\nO{\"value\":\"\",\"revision\":-1}}", 2,
             "\"revision\" must be a whole number that is not negative"
         ),
         ("H\nO{\"absent\":true}}\nO{\"absent\":true}}", 3, "the id 1 occurs twice"),
-        ("H\nX\"op\":\"wait\"}", 2, "there is no operation \"wait\""),
+        ("H\nX\"op\":\"wait\"}", 2, "unknown operation \"wait\""),
         ("H\nX\"op\":\"get\",\"key\":\"\"}", 2, "the key is empty"),
         (
             "H\nX\"op\":\"put\",\"key\":\"a\",\"value\":\"\",\"if_absent\":true,\"if_exists\":true}", 2,
             "there is more than one condition"
         ),
-        ("H\nX\"op\":\"list\"}", 2, "there must be either \"prefix\" or \"start\""),
-        ("H\nX\"op\":\"get\",\"key\":\"a\",\"outcome\":\"perhaps\"}", 2, "there is no outcome \"perhaps\""),
-        ("H\nX\"op\":\"get\",\"key\":\"a\",\"outcome\":\"failed\"}", 2, "there is no member \"returned\""),
+        ("H\nX\"op\":\"list\"}", 2, "exactly one of \"prefix\" and \"start\" is required"),
+        ("H\nX\"op\":\"get\",\"key\":\"a\",\"outcome\":\"perhaps\"}", 2, "unknown outcome \"perhaps\""),
+        ("H\nX\"op\":\"get\",\"key\":\"a\",\"outcome\":\"failed\"}", 2, "missing member \"returned\""),
         (
             "H\nX\"op\":\"get\",\"key\":\"a\",\"returned\":3,\"outcome\":\"failed\"}", 2,
             "it returned before it was invoked"
@@ -93,10 +93,10 @@ import Testing
         (
             "H\nX\"op\":\"get\",\"key\":\"a\",\"consistency\":\"stale\",\"rev\":3,\"outcome\":\"unknown\"}",
             2,
-            "\"rev\" and \"consistency\" exclude each other"
+            "\"rev\" and \"consistency\" are mutually exclusive"
         ),
         ("H\nO{\"absent\":true}}\nY", 3, "client 1 had not returned from its last operation"),
-        ("H\nO{\"absent\":true}}\nZ", 3, "the operation was invoked before the one of the line above"),
+        ("H\nO{\"absent\":true}}\nZ", 3, "the operation was invoked before the one on the previous line"),
     ])
     func `a file that is wrong is refused with line and reason`(text: String, line: Int, reason: String) {
         let parts = [

@@ -57,7 +57,7 @@ import Testing
             var random = SeededGenerator(seed: seed)
             var options = Self.options(seed)
             options.operations = 40
-            // An unknown increment or delete could explain what is made up here.
+            // An increment or delete with an unknown outcome could explain the injected damage.
             options.usesIncrements = false
             if damage == .lostCondition { options.unknown = 0 }
             guard let history = damage.apply(Generator.history(options, seed: seed), &random) else {

@@ -1,33 +1,32 @@
 import Linearizability
 import Primitives
 
-/// Clients of a store that is what it promises to be: every operation takes effect at one moment between its
-/// invocation and its return, or, if its outcome is unknown, at any later moment or never.
+/// Generates histories of a correct store. Each operation takes effect at one instant between its invocation
+/// and its return. One with an unknown outcome may take effect at any later time, or never.
 struct Generator {
     struct Options {
         var clients = 4
         var keys = 3
         var operations = 60
-        /// Of 100 writes: how many are of unknown outcome, and how many are refused with the label that they
-        /// were not applied.
+        /// The percentages of writes that have an unknown outcome and that are reported as not applied.
         var unknown = 10
         var failed = 5
-        /// Of 100 reads: how many are of the past.
+        /// The percentage of reads that are stale.
         var stale = 10
-        /// Of 100 reads: how many ask for a revision.
+        /// The percentage of reads at a specific revision.
         var past = 0
         var usesRanges = true
         var usesBatches = true
         var usesIncrements = true
-        /// Of 100 operations: how many are transactions.
+        /// The percentage of operations that are transactions.
         var transactions = 0
-        /// Whether conditions name values instead of revisions, and nothing tells revisions.
+        /// Whether conditions compare values instead of revisions, and no revisions are reported.
         var isRegister = false
         /// Whether values are never written twice.
         var isUnique = true
-        /// Others raise the revision, too.
+        /// If false, outside writers also raise the revision.
         var isExclusive = true
-        /// How likely a client is to wait, of 100: the more the more operations overlap.
+        /// The percentage chance that a client waits. Higher values make more operations overlap.
         var idle = 30
     }
 
@@ -38,7 +37,7 @@ struct Generator {
         var isApplied = false
         var willBeUnknown = false
         var willFail = false
-        /// What the client has seen last, for conditions.
+        /// The client's last observation of each key, used for conditions.
         var seen: [[UInt8]: (value: [UInt8], revision: UInt64)] = [:]
     }
 
@@ -49,7 +48,7 @@ struct Generator {
     private var clients: [Client]
     private var recorder: HistoryRecorder
     private var actions: [HistoryOperation.Action] = []
-    /// Operations of unknown outcome that may still take effect.
+    /// Operations with unknown outcomes that may still take effect.
     private var adrift: [Int] = []
     private var values = 0
     private var time: Int64 = 0
@@ -151,7 +150,7 @@ struct Generator {
         }
     }
 
-    // MARK: What to do
+    // MARK: Choosing operations
 
     private mutating func invoke(_ place: Int) {
         let action = action(clients[place])
@@ -213,7 +212,7 @@ struct Generator {
 }
 
 extension History {
-    /// The same history as of a register that tells values alone.
+    /// The same history with only values reported, as by a plain register.
     var withoutRevisions: History {
         History(
             operations.map { operation in

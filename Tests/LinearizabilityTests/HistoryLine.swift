@@ -1,17 +1,17 @@
 import Linearizability
 import Primitives
 
-/// A history in one line of text: operations in the order of their time, each after the one before.
+/// A one-line notation for a history of sequential operations.
 ///
 ///     put a=1 r2; get a=1 r2 @2; cas a=2 if:r2 r3
 ///
-/// The words of an operation are, in this order: what is done (`put`, `del`, `add`, `get`, `old` for a read that
-/// may be stale, `at7` for one of revision 7, `list`, `batch`, `create` for a batch that only creates, `clear`
-/// for a delete of all); its keys and values (`a=1`, several with commas, `-` for absent or none); and then any
-/// of: `r2` the revision that was told, `c2` that of creation, `v3` the version, `@5` the store's revision,
-/// `if:r2`, `if:absent`, `if:exists`, `if:=1` a condition, `n2` how many were deleted, `no` the label that it was
-/// not applied, `lost` an unknown outcome, `refused` or `refused:r5` or `refused:-` a refusal. A `&` before it
-/// stands for the time of the one before, a `_` for a time that goes on to the end.
+/// An operation starts with a verb: `put`, `del`, `add`, `get`, `old` (a stale read), `at7` (a read at
+/// revision 7), `list`, `batch`, `create` (a create-only batch) or `clear` (delete all). Its keys and values
+/// follow (`a=1`, separated by commas, or `-` for absent or none). Then come any of: `r2` (revision), `c2`
+/// (creation revision), `v3` (version), `@5` (store revision), `if:r2`, `if:absent`, `if:exists` or `if:=1`
+/// (condition), `n2` (number deleted), `no` (not applied), `lost` (unknown outcome), and `refused`,
+/// `refused:r5` or `refused:-` (rejection). A leading `&` makes it concurrent with the previous operation,
+/// and `_` makes it last until the end.
 struct HistoryLine {
     private(set) var operations: [HistoryOperation] = []
     private var time: Int64 = 0
@@ -42,7 +42,7 @@ struct HistoryLine {
                 outcome: HistoryLine.outcome(words[0], words[1], action, details)))
     }
 
-    /// What the words after the first two say.
+    /// The optional words after the verb and the keys.
     private struct Details {
         var revision: Revision?
         var created: Revision?

@@ -1,12 +1,12 @@
 import Foundation
 import Linearizability
 
-/// A history of one register as Jepsen logs it.
+/// A single-register history in Jepsen's log format.
 struct JepsenLog {
     static let folder = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
         .appendingPathComponent("../../../shared/corpora/histories").standardizedFileURL
 
-    /// By file: whether its history is linearizable.
+    /// The expected verdict for each file.
     static let verdicts: [(file: String, isLinearizable: Bool)] = {
         guard
             let table = try? String(
@@ -18,9 +18,10 @@ struct JepsenLog {
         }
     }()
 
-    /// Reads the lines `INFO  jepsen.util - process :type :function value`; the time is the line's number.
+    /// Parses lines of the form `INFO  jepsen.util - process :type :function value`, using the line number as
+    /// the time.
     ///
-    /// A cas that failed did not find the old value, which is an answer; a read that failed says nothing.
+    /// A failed cas shows that the old value did not match. A failed read carries no information.
     static func history(_ file: String) throws -> History {
         let text = try String(contentsOf: folder.appendingPathComponent(file), encoding: .utf8)
         var operations: [HistoryOperation] = []

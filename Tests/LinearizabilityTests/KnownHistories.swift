@@ -1,7 +1,7 @@
 import Linearizability
 import Testing
 
-/// A history whose verdict is known because of how it was made.
+/// A history whose verdict is known by construction.
 struct KnownHistory: CustomTestStringConvertible {
     var name: String
     var isGood: Bool
@@ -19,7 +19,7 @@ struct KnownHistory: CustomTestStringConvertible {
     }
 }
 
-/// Histories small enough to be judged by eye; brute force judges them, too.
+/// Histories small enough to verify by inspection. Brute force checks them too.
 let smallHistories: [KnownHistory] = [
     KnownHistory("read after write", true, "put a=1 r2; get a=1 r2 @2"),
     KnownHistory("read after write", true, "put a=1; get a=1"),
@@ -113,7 +113,7 @@ let smallHistories: [KnownHistory] = [
         "floating", true, "_ put a=1 r2; _ put b=1 r3; put a=2 if:exists refused; put b=2 if:absent refused"),
 ]
 
-/// Histories of any length, made to be good or bad; the parameter is how much there is of the matter.
+/// Generators of valid or invalid histories. The integer parameter sets the size.
 let families: [(name: String, make: @Sendable (Int, Bool) -> String)] = [
     (
         "a read sees an old value",
@@ -198,7 +198,7 @@ let families: [(name: String, make: @Sendable (Int, Bool) -> String)] = [
     ),
 ]
 
-/// Writes of the values 1 to n at the revisions from 2 on.
+/// Returns writes of the values 1 to `count`, starting at revision 2.
 private func chain(_ count: Int) -> String { text(count) { "put a=\($0) r\($0 + 1)" } }
 
 private func text(_ count: Int, _ step: (Int) -> String) -> String {

@@ -1,7 +1,7 @@
 import Linearizability
 import Testing
 
-/// Histories that are good or bad by construction.
+/// Histories that are valid or invalid by construction.
 @Suite struct KnownHistoriesTests {
     @Test(arguments: smallHistories)
     func `a small history has the verdict that it was made for`(known: KnownHistory) {
@@ -9,7 +9,7 @@ import Testing
         #expect(BruteForce.isLinearizable(history, .revisions) == known.isGood)
         expect(history, known.isGood, known.testDescription)
         if known.isExclusive { return }
-        // What happens on another key, later or perhaps, changes nothing.
+        // Later or indeterminate operations on another key do not change the verdict.
         for line in [
             known.line + "; put z=1 r1000", "put z=1 lost; " + known.line,
             "get z=-; " + known.line + "; put z=1 no; get z=-",

@@ -1,7 +1,7 @@
 import Linearizability
 import Primitives
 
-/// Changes one thing of a history, if anything.
+/// Applies at most one random change to a history.
 enum Mutation {
     static func mutated(_ history: History, _ random: inout SeededGenerator) -> History {
         var operations = history.operations
@@ -20,7 +20,7 @@ enum Mutation {
         var operation = operations[place]
         switch random.next(below: 8) {
         case 0:
-            // Another one's answer.
+            // Use another operation's response.
             let other = operations[Int(random.next(below: UInt64(operations.count)))]
             if other.action.name == operation.action.name, case .ok = operation.outcome,
                 case .ok = other.outcome
@@ -28,19 +28,19 @@ enum Mutation {
                 operation.outcome = other.outcome
             }
         case 1:
-            // A label.
+            // Change the outcome to failed or unknown.
             operation.outcome = random.next(below: 2) == 0 ? .failed("") : .unknown("")
         case 2:
-            // Another time.
+            // Move the operation to a random time.
             let length = (operation.returned ?? operation.invoked) - operation.invoked
             operation.invoked = Int64(random.next(below: 300))
             operation.returned = operation.returned.map { _ in operation.invoked + length }
         case 3:
-            // What was told of revisions is kept to itself.
+            // Remove the reported revisions.
             guard case .ok(let answer, let seen) = operation.outcome else { break }
             operation.outcome = .ok(answer.withoutRevisions, at: random.next(below: 2) == 0 ? seen : nil)
         case 4:
-            // Another time, a little.
+            // Shift the operation slightly in time.
             let shift = Int64(random.next(below: 60)) - 30
             operation.invoked += shift
             operation.returned = operation.returned.map { $0 + shift }

@@ -1,10 +1,11 @@
 import Linearizability
 import Primitives
 
-// Transactions written down a second time, as plainly as can be.
+// A minimal, independent implementation of transactions.
 
 extension PlainStore {
-    /// What a transaction does and says; changes this store, also if it is refused in the end.
+    /// Applies a transaction and returns its response. The store is modified even if the transaction is then
+    /// rejected.
     mutating func carryOut(
         _ transaction: HistoryOperation.Transaction, at next: UInt64
     ) -> HistoryOperation.Answer {
@@ -88,7 +89,7 @@ extension PlainStore {
 }
 
 extension HistoryOperation.Answer {
-    /// The answer of a dry transaction, which tells no revisions that there are not.
+    /// Returns the response of a dry run, which omits revisions above `last`.
     func known(through last: UInt64) -> HistoryOperation.Answer {
         func known(_ revision: Revision?) -> Revision? {
             revision.flatMap { $0.rawValue <= last ? $0 : nil }
@@ -116,7 +117,7 @@ extension HistoryOperation.Answer {
         }
     }
 
-    /// Whether it tells that something changed.
+    /// Whether the response reports a change.
     var hasMade: Bool {
         switch self {
         case .written, .incremented: true
@@ -129,10 +130,10 @@ extension HistoryOperation.Answer {
 }
 
 extension HistoryOperation.TransactionAnswer {
-    /// Whether it changed anything.
+    /// Whether the transaction changed anything.
     var changes: Bool { results.contains(where: \.hasMade) }
 
-    /// Whether this, which may leave things out, can be the full answer of a store.
+    /// Returns whether this possibly partial response is consistent with `full`.
     func fits(_ full: HistoryOperation.TransactionAnswer) -> Bool {
         succeeded == full.succeeded && failed.fit(full.failed) && results.count == full.results.count
             && zip(results, full.results).allSatisfy { $0.fits($1) }
@@ -140,7 +141,7 @@ extension HistoryOperation.TransactionAnswer {
 }
 
 extension [HistoryOperation.FailedCondition] {
-    /// Whether these, which may leave things out, can be all that failed.
+    /// Returns whether these possibly partial failures are consistent with `full`.
     func fit(_ full: [HistoryOperation.FailedCondition]) -> Bool {
         if isEmpty { return true }
         return count == full.count
@@ -152,7 +153,7 @@ extension [HistoryOperation.FailedCondition] {
 }
 
 extension HistoryOperation.Transaction {
-    /// The revisions that its conditions compare with, and those beside them.
+    /// The revisions in the conditions, and their neighbors.
     var namedRevisions: [UInt64] {
         let own = conditions.flatMap { condition -> [UInt64] in
             guard case .number(_, let property, _, let number) = condition, property != .version else {

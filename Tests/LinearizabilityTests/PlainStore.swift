@@ -1,7 +1,7 @@
 import Linearizability
 import Primitives
 
-/// The store's semantics written down a second time, as plainly as can be: what the checkers are compared with.
+/// A minimal, independent implementation of the store, used as the oracle for the checkers.
 struct PlainStore: Equatable {
     struct Entry: Equatable {
         var value: [UInt8]
@@ -19,7 +19,7 @@ struct PlainStore: Equatable {
     var revision: UInt64 = 1
     var entries: [[UInt8]: Entry] = [:]
 
-    /// Carries an operation out; what it changes is at revision `next`, one above the present by default.
+    /// Applies an operation at revision `next`, which defaults to the current revision plus one.
     mutating func apply(
         _ action: HistoryOperation.Action, at next: UInt64? = nil
     ) -> HistoryOperation.Answer {
@@ -113,7 +113,7 @@ struct PlainStore: Equatable {
 }
 
 extension HistoryOperation.Answer {
-    /// Whether this answer, which may leave things out, can be the full one of a store.
+    /// Returns whether this possibly partial response is consistent with `full`.
     func fits(_ full: HistoryOperation.Answer) -> Bool {
         func same<Value: Equatable>(_ told: Value?, _ actual: Value?) -> Bool {
             told == nil || told == actual

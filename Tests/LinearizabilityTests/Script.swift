@@ -1,14 +1,14 @@
 import Linearizability
 import Primitives
 
-/// Writes a history by hand: each call is one operation, with times from a small clock.
+/// Builds a history explicitly, one operation per call, with small integer times.
 struct Script {
     private(set) var operations: [HistoryOperation] = []
     var isExclusive = false
 
     var history: History { History(operations, isExclusive: isExclusive) }
 
-    /// An operation that took from one time to another.
+    /// Adds an operation that spans `times`.
     @discardableResult
     mutating func add(
         _ client: Int, _ times: ClosedRange<Int64>, _ action: HistoryOperation.Action,
@@ -31,7 +31,7 @@ struct Script {
             .ok(.written(revision: revision.map { Revision($0) }, version: version)))
     }
 
-    /// A read that found a value, or nothing if it is nil.
+    /// Adds a read that found `value`, or found no key if it is nil.
     @discardableResult
     mutating func get(
         _ client: Int, _ times: ClosedRange<Int64>, _ key: String, _ value: String?,

@@ -3,8 +3,8 @@ import Linearizability
 import Primitives
 import Testing
 
-/// Large histories. A debug build takes small ones; with `PARLEY_LARGE` in the environment, for a release
-/// build, they have the size that is promised.
+/// Performance tests. They use small histories by default, and the documented sizes if `PARLEY_LARGE` is set,
+/// which needs a release build.
 @Suite struct SpeedTests {
     private static let isLarge = ProcessInfo.processInfo.environment["PARLEY_LARGE"] != nil
 
@@ -45,7 +45,7 @@ import Testing
         for verdict in verdicts {
             let example = try #require(verdict.counterexample)
             print("  evidence: \(example.operations.count) operations, minimal: \(example.isMinimal)")
-            // Of very long histories the shortest evidence is not always found within the limit.
+            // For very long histories, the shrinking budget may run out before the counterexample is minimal.
             #expect(Self.isLarge ? !example.operations.isEmpty : example.operations.count < 20)
         }
     }

@@ -21,14 +21,14 @@ import Testing
         let example = try #require(checkRevisions(recorder.history).counterexample)
         #expect(
             example.text == """
-                violation (answer): operation 3 (get a) was answered "1" (revision 3) [store at 4], which together with the other no order of the operations explains
-                it could have been answered: "2"
+                violation (answer): operation 3 (get a) returned "1" (revision 3) [store at 4], which no ordering of it and the other operation explains
+                valid responses: "2"
 
                      time/ms  client 1             client 2
                        0.000  2 put a = "2" @n2
                        2.000  └ done (revision 4)
                        3.000                       3 get a @n3
-                       6.000                       └ "1" (revision 3) [store at 4]  <== cannot be
+                       6.000                       └ "1" (revision 3) [store at 4]  <== violation
 
                 2 of 4 operations; the others do not explain it either
 
@@ -40,12 +40,12 @@ import Testing
         let example = try #require(checkRevisions(HistoryLine.history(line)).counterexample)
         #expect(
             example.text == """
-                violation (label): operation 1 (put a = "9") was labelled as not applied, but without it what operation 3 was told has no explanation
-                it could have been answered: "2" or "1" or no such key
+                violation (label): operation 1 (put a = "9") was reported as not applied, but without it the response to operation 3 has no explanation
+                valid responses: "2" or "1" or no such key
 
                      time/ns  client 1                                 client 3
                            0  1 put a = "9"
-                           5  └ not applied: no_leader  <== cannot be
+                           5  └ not applied: no_leader  <== violation
                           20                                           3 get a
                           25                                           └ "9" (revision 3) [store at 3]
 
@@ -60,7 +60,7 @@ import Testing
             checkRevisions(HistoryLine.history(line), shortening: 0).counterexample)
         #expect(
             example.text == """
-                violation (answer): operation 2 (get a) was answered "9" [store at 3], which together with the others no order of the operations explains
+                violation (answer): operation 2 (get a) returned "9" [store at 3], which no ordering of it and the other operations explains
 
                      time/ns  client 0             client 1             client 2
                            0  0 put a = "1"
@@ -68,10 +68,10 @@ import Testing
                           10                       1 put a = "2"
                           15                       └ done (revision 3)
                           20                                            2 get a
-                          25                                            └ "9" [store at 3]  <== cannot be
+                          25                                            └ "9" [store at 3]  <== violation
 
                 3 of 3 operations; the others do not explain it either
-                not minimal: the limit of the work on the evidence was reached
+                not minimal: the shrinking budget ran out
 
                 """)
     }

@@ -1,14 +1,14 @@
 import Linearizability
 import Primitives
 
-/// Draws transactions for ``Generator``.
+/// Generates random transactions for ``Generator``.
 struct TransactionDraw {
     typealias Transaction = HistoryOperation.Transaction
 
     let options: Generator.Options
     var random: SeededGenerator
     var values: Int
-    /// The keys that steps write so far: none is written twice.
+    /// The keys that no step has written yet. No key is written twice.
     private var free: [Int] = []
 
     init(options: Generator.Options, random: SeededGenerator, values: Int) {
@@ -28,7 +28,7 @@ struct TransactionDraw {
         let all = free
         let then = steps(revision, depth)
         guard below(3) > 0 else { return Transaction(conditions: conditions, then: then) }
-        // Only one of the two happens, so that both may write the same key.
+        // Only one branch runs, so both may write the same key.
         let left = free
         free = all
         let otherwise = steps(revision, depth)

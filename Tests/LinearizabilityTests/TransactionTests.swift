@@ -3,7 +3,7 @@ import Linearizability
 import Primitives
 import Testing
 
-/// Transactions in histories: by hand, and at random against brute force.
+/// Transactions in explicit histories, and in random ones compared with brute force.
 @Suite struct TransactionTests {
     private static let trials = ProcessInfo.processInfo.environment["PARLEY_TRIALS"].flatMap(UInt64.init)
 
@@ -31,7 +31,7 @@ import Testing
             let judgement = judge(history, shortening: 0)
             let isRight =
                 isGood ? judgement.verdict == .linearizable : judgement.verdict.isViolation
-            // Neither of the two convicts what is good.
+            // Neither checker rejects a valid history.
             let isSound =
                 !isGood
                 || !judgement.revisions.isViolation && !judgement.search.isViolation
@@ -59,7 +59,7 @@ import Testing
         }
     }
 
-    // MARK: By hand
+    // MARK: Explicit histories
 
     private typealias Transaction = HistoryOperation.Transaction
     private typealias Answer = HistoryOperation.Answer
@@ -77,7 +77,7 @@ import Testing
                 revision: revision.map { Revision($0) }))
     }
 
-    /// a = 1 and b = 1 at revision 2, or both one more at revision 3.
+    /// If a is 1, sets both a and b to 2.
     private static let swap = Transaction(
         conditions: [.value(bytes("a"), .equal, bytes("1"))],
         then: [.put(bytes("a"), value: bytes("2")), .put(bytes("b"), value: bytes("2"))],
@@ -136,7 +136,7 @@ import Testing
                 $0.get(0, 30...35, "b", "2", 3, at: 3)
                 $0.get(0, 40...45, "a", "1", 2, at: 3)
             })
-        // Its condition does not hold any more.
+        // The transaction's condition no longer holds.
         #expect(
             !Self.isGood(Self.swap, lost) {
                 $0.put(0, 30...35, "a", "5", 3)
@@ -260,23 +260,23 @@ import Testing
     }
 
     @Test(arguments: [
-        (#""if":[{"key":"a","of":"value","is":"~","value":""}],"then":[]"#, "there is no relation \"~\""),
-        (#""if":[{"key":"a","of":"size","is":"=","number":1}],"then":[]"#, "a key has no \"size\""),
-        (#""if":[{"key":"a","of":"value","is":"="}],"then":[]"#, "there is no member \"value\""),
+        (#""if":[{"key":"a","of":"value","is":"~","value":""}],"then":[]"#, "unknown relation \"~\""),
+        (#""if":[{"key":"a","of":"size","is":"=","number":1}],"then":[]"#, "unknown key property \"size\""),
+        (#""if":[{"key":"a","of":"value","is":"="}],"then":[]"#, "missing member \"value\""),
         (
             #""if":[{"of":"count","is":"=","number":1}],"then":[]"#,
-            "there must be either \"prefix\" or \"start\""
+            "exactly one of \"prefix\" and \"start\" is required"
         ),
-        (#""if":[]"#, "there is no member \"then\""),
-        (#""then":[{"op":"list","prefix":""}]"#, "there is no member \"limit\""),
+        (#""if":[]"#, "missing member \"then\""),
+        (#""then":[{"op":"list","prefix":""}]"#, "missing member \"limit\""),
         (#""then":[{"op":"list","prefix":"","limit":0}]"#, "\"limit\" must be at least 1"),
-        (#""then":[{"op":"get","key":"a","limit":1}]"#, "the member \"limit\" has no place here"),
+        (#""then":[{"op":"get","key":"a","limit":1}]"#, "unexpected member \"limit\""),
         (
             #""then":[{"op":"put","key":"a","value":"","if_absent":true}]"#,
-            "this can not be a step of a transaction"
+            "this operation is not allowed in a transaction"
         ),
         (#""then":[{"op":"get","key":"a"}]"#, "there are 0 results for 1 steps"),
-        (#""then":[],"else":[{"op":"get","key":"a","x":1}]"#, "the member \"x\" has no place here"),
+        (#""then":[],"else":[{"op":"get","key":"a","x":1}]"#, "unexpected member \"x\""),
     ])
     func `a transaction that makes no sense ends the reading with a reason`(members: String, reason: String) {
         let text = """

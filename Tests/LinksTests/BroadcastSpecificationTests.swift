@@ -3,8 +3,8 @@ import Testing
 
 @testable import Links
 
-/// What is said of broadcast is what it does: a node is told messages in any order, and each step that one of
-/// them takes is noted.
+/// Checks that broadcast matches its specification, by feeding a node messages in any order and recording
+/// their state transitions.
 @Suite struct `Specification of broadcast` {
     private var node: Broadcast
     private var delivered: Set<BroadcastID> = []
@@ -19,7 +19,7 @@ import Testing
             own: NodeID(1), process: 9, peers: (2...5).map { NodeID($0) }, options: options)
     }
 
-    /// Notes what one call has done, to the message that came with it if there was one.
+    /// Records the transitions caused by one call, including that of its incoming message, if any.
     private mutating func note(_ effects: [Broadcast.Effect], _ id: BroadcastID?, before: BroadcastCounters) {
         var lateOnes = node.counters.late - before.late
         for case .deliver(let message) in effects {
@@ -39,7 +39,7 @@ import Testing
                 waiting.insert(id)
             }
         }
-        // Nobody is told which ones: those that are not held any more.
+        // The skipped messages are not reported individually. They are the ones no longer held.
         if lateOnes > 0 { steps.insert("waiting -> skipped") }
     }
 
@@ -83,7 +83,7 @@ import Testing
         hear(.causal, 4, 2, from: 4)
         wake(at: .zero + .seconds(1))
         hear(.causal, 4, 1, from: 4)
-        // Two that wait for each other: one of them is given up.
+        // Two messages depend on each other, so one of them is skipped.
         let circle = (
             CausalEntry(node: NodeID(4), process: 5, count: 3),
             CausalEntry(node: NodeID(5), process: 5, count: 1)

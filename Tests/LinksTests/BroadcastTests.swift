@@ -4,7 +4,7 @@ import Testing
 @testable import Links
 
 @Suite struct BroadcastTests {
-    /// Broadcasts at random; with crashes, a minority ends in the midst of what it does.
+    /// Broadcasts at random. With crashes, a minority of the nodes crash in the middle of a step.
     private func storm(_ seed: UInt64, nodes: Int, _ kinds: [BroadcastKind], crashes: Int) throws
         -> BroadcastWorld
     {
@@ -44,7 +44,7 @@ import Testing
             #expect(living.count >= 3)
             let witnesses = kind == .uniform ? Array(0..<5) : living
             var owed = Set(witnesses.flatMap { world.delivered[$0][0] })
-            // And what who lives has sent.
+            // Add everything that the surviving nodes sent.
             for id in world.causes.keys where living.contains(Int(id.origin.rawValue) - 1) { owed.insert(id) }
             for node in living {
                 #expect(Set(world.delivered[node][0]) == owed, "\(kind)")
@@ -87,7 +87,7 @@ import Testing
                 }
             }
             #expect(world.nodes[node].load.held == 0)
-            // The last ones come to all: who restarted is one of us again.
+            // The last messages reach all nodes, including the restarted ones.
             #expect((world.delivered[node].last ?? []).count > 3)
         }
     }
@@ -132,14 +132,14 @@ import Testing
         }
         node.receive(payload(.uniform, 2, 1), from: NodeID(2), at: .zero, into: &effects)
         #expect(node.counters.overflows == 1)
-        // Two others have the first one: it is delivered, and may be forgotten.
+        // Two peers have the first message, so it is delivered and can be evicted.
         for peer in [2, 3] as [UInt64] {
             node.receive(payload(.uniform, 1, 1, process: 9), from: NodeID(peer), at: .zero, into: &effects)
         }
         _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
         #expect(node.counters.forgotten == 1)
         #expect(node.load.pending == 4)
-        // Numbers 2, 4, 6 and so on wait for the odd ones, until there are too many.
+        // Numbers 2, 4, 6 and so on wait for the odd ones, until too many are held.
         for number in 1...20 as ClosedRange<UInt64> {
             node.receive(payload(.causal, 2, number * 2), from: NodeID(2), at: .zero, into: &effects)
             #expect(node.load.held <= 4)
@@ -171,7 +171,7 @@ import Testing
     }
 
     @Test func `who can wait no longer does not leave those behind that waited with it`() {
-        // The second node's message came after one of the third's, and that one after one that is lost.
+        // The second node's message depends on one from the third node, which depends on a lost one.
         let lost = CausalEntry(node: NodeID(4), process: 5, count: 1)
         let first = CausalEntry(node: NodeID(3), process: 5, count: 1)
         let both: [(UInt64, ArraySlice<UInt8>)] = [
@@ -179,7 +179,7 @@ import Testing
         ]
         #expect(delivered(both, waiting: .milliseconds(4_999)) == [])
         #expect(delivered(both).map(\.origin) == [NodeID(3), NodeID(2)])
-        // What is found after all comes too late.
+        // A skipped message that arrives after all is too late.
         #expect(delivered(both + [(4, payload(.causal, 4, 1))]).map(\.origin).first == NodeID(4))
     }
 
@@ -215,7 +215,7 @@ import Testing
             node.receive(bytes[...], from: NodeID(2), at: .zero, into: &effects)
             node.wake(at: Instant(nanoseconds: 1 << 40), into: &effects)
         }
-        // A stranger, and a best-effort message from somebody else than who relays it.
+        // An unknown node, and a best-effort message that was relayed by a node other than its origin.
         let before = node.counters.malformed
         node.receive(payload(.reliable, 2, 7), from: NodeID(9), at: .zero, into: &effects)
         node.receive(payload(.reliable, 9, 7), from: NodeID(2), at: .zero, into: &effects)

@@ -6,12 +6,12 @@ import Primitives
 struct BroadcastWorld {
     var net: LinkWorld
     var nodes: [Broadcast] = []
-    /// What each process of a node delivered, in order.
+    /// The messages that each process of each node delivered, in order.
     var delivered: [[[BroadcastID]]]
-    /// What its origin had delivered before it sent a message.
+    /// For each message, the messages that its origin had delivered before sending it.
     var causes: [BroadcastID: Set<BroadcastID>] = [:]
     let options: BroadcastOptions
-    /// After so many more effects of a node's that node ends.
+    /// For each node, the number of effects until it crashes.
     var fuses: [Int?]
     private var heard = 0
 

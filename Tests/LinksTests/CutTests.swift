@@ -4,7 +4,7 @@ import Testing
 @testable import Links
 
 @Suite struct `Global snapshots` {
-    /// Payments and snapshots at random.
+    /// Runs random payments and snapshots.
     private func market(
         _ seed: UInt64, nodes: Int = 4, bearsTags: Bool = true, restarts: Bool = false
     ) -> CutWorld {
@@ -177,7 +177,7 @@ import Testing
     }
 }
 
-/// What is said of snapshots is what they do: each step that one of them takes on a node is noted.
+/// Checks that snapshots match their specification, by recording each state transition on a node.
 @Suite struct `Specification of snapshots` {
     private var node = Cuts(own: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3)])
     private var steps: Set<String> = []

@@ -2,18 +2,19 @@ import Primitives
 
 @testable import Links
 
-/// Accounts that send money to each other over the links of a ``LinkWorld`` while snapshots are taken, and
-/// letters through a log that all nodes agree on. They outlive their node's process.
+/// Accounts that transfer money over the links of a ``LinkWorld``, and send messages through a replicated
+/// log, while snapshots are taken. Accounts survive a restart of their node.
 struct CutWorld {
     struct Account {
         var balance = 1_000
-        /// The numbers of transfers.
+        /// The IDs of the transfers sent and received.
         var sent: Set<Int> = [], received: Set<Int> = []
-        /// Those through the log that are known to have got there.
+        /// The transfers through the log that are known to be committed.
         var committed: Set<Int> = []
     }
 
-    /// A transfer through the log, of nothing: nobody can tell when money would have left.
+    /// A transfer through the log. Its amount is zero, because the moment at which money would leave is
+    /// undefined.
     private struct Letter {
         var number: Int
         var mark: CutLetter
@@ -28,16 +29,16 @@ struct CutWorld {
     var nodes: [Cuts] = []
     var accounts: [Account]
     var transfers: [Transfer] = []
-    /// Every account that was recorded: snapshots name their places.
+    /// All recorded account states. Snapshots refer to them by index.
     var recorded: [Account] = []
-    /// What came of those that were complete.
+    /// The results of the completed snapshots.
     var complete: [CutRecord] = []
-    /// Whether money bears what it comes after. If not, markers alone have to do.
+    /// Whether transfers carry snapshot tags. If not, only markers are used.
     var bearsTags = true
     private var heard = 0
-    /// What nobody has agreed on yet, and what all have.
+    /// The uncommitted and the committed log entries.
     private var proposed: [Letter] = [], log: [Letter] = []
-    /// How far each node has applied the log, and what waits there to be read.
+    /// Each node's applied log position, and its unread messages.
     private var applied: [Int], waiting: [[Letter]]
 
     init(nodes count: Int, network: LinkWorld.Network = LinkWorld.Network(), seed: UInt64) {
@@ -81,7 +82,7 @@ struct CutWorld {
         transfers.append(Transfer(from: node, to: peer, amount: 0, isLetter: true))
     }
 
-    /// Some letter is agreed on, some node applies a part of the log, and perhaps reads what waits there.
+    /// Commits a random entry, applies part of the log on a random node, and may read its messages.
     private mutating func progressLog() {
         guard !proposed.isEmpty || !log.isEmpty else { return }
         if !proposed.isEmpty, net.random.next(below: 2) == 0 {
@@ -92,7 +93,7 @@ struct CutWorld {
         if net.random.next(below: 4) == 0 { read(at: node) }
     }
 
-    /// Everything is agreed on, and everybody knows it.
+    /// Commits all entries and applies them on all nodes.
     mutating func finishLog() {
         log += proposed
         proposed = []
@@ -192,12 +193,12 @@ struct CutWorld {
         }
     }
 
-    /// What went through the log, and waits there according to a snapshot.
+    /// Returns the log messages that a snapshot shows as in flight.
     func lettersOnTheWay(in record: CutRecord) -> [Int] {
         record.parts.flatMap { $0.pieces.dropFirst().map(\.number) }.filter { transfers[$0].isLetter }
     }
 
-    /// The sum of what a snapshot shows, and what in it can't have been at one time.
+    /// Returns a snapshot's total amount and its inconsistencies.
     func judge(_ record: CutRecord) -> (total: Int, flaws: [String]) {
         var accounts: [Int: Account] = [:]
         var onTheWay: Set<Int> = []

@@ -90,7 +90,7 @@ import Testing
         #expect(refusal(bytes, by: seal(2, [1], cluster: 8)) == .cluster)
         #expect(refusal(bytes, by: seal(3, [1, 2])) == .misdirected)
         #expect(refusal(bytes, by: seal(2, [3])) == .misdirected)
-        // Its own, come back.
+        // A node's own datagram, sent back to it.
         #expect(refusal(bytes, by: seal(1, [2])) == .misdirected)
         #expect(refusal(bytes, by: seal(2, [1], key: Self.key)) == .unsealed)
         let sealed = seal(1, [2], key: Self.key).seal([1, 2, 3], for: .membership, to: NodeID(2))

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Links
 
-/// What a link does with payloads that no peer would send, at its bounds, and in time.
+/// Tests of a link's handling of invalid payloads, its limits and its timers.
 @Suite struct LinkEdgeTests {
     private static let start = Instant(nanoseconds: 1 << 40)
 
@@ -11,7 +11,7 @@ import Testing
         Link(incarnation: incarnation, options: options, seed: 1)
     }
 
-    /// Payloads of one after another, each taken by the other at once.
+    /// Exchanges payloads between two links, delivering each immediately.
     private func exchange(_ a: inout Link, _ b: inout Link, at now: Instant) -> [Link.Effect] {
         var told: [Link.Effect] = []
         for _ in 0..<8 {
@@ -45,7 +45,7 @@ import Testing
         try link.send(bytes, kind: 0, on: rung, expires: now + .seconds(60), at: now)
     }
 
-    /// Two links that know each other.
+    /// Returns two connected links.
     private func pair(_ options: LinkOptions = LinkOptions()) throws -> (Link, Link) {
         var (a, b) = (link(5, options), link(9, options))
         let before = Instant(nanoseconds: Self.start.nanoseconds - 10_000_000)
@@ -57,7 +57,7 @@ import Testing
         return (a, b)
     }
 
-    /// The bytes of a payload with this head and these messages.
+    /// Encodes a payload with this header and these messages.
     private func payload(
         _ source: UInt64, _ target: UInt64, floor: UInt64 = 1, next: UInt64 = 1, bitmap: [UInt8] = [],
         _ frames: [(rung: LinkRung, place: UInt64)] = []
@@ -93,7 +93,7 @@ import Testing
         #expect(a.counters.malformed == 13)
         #expect(a.peer == 9)
         #expect(a.deadline == before)
-        // A bit in the bitmap that is none, and all numbers below: nothing new, nothing wrong.
+        // An empty bitmap and a repeated cumulative acknowledgement are valid, and change nothing.
         #expect(receive(&a, payload(9, 5, next: 2, bitmap: [0, 0])) == [])
         #expect(a.counters.malformed == 13)
     }
@@ -114,7 +114,7 @@ import Testing
             _ = flush(&a, at: Self.start)
             var bytes = Array(whole)
             for _ in 0..<(1 + random.next(below: 3)) {
-                // The processes stay, mostly: what follows them is what matters.
+                // Mostly leave the incarnations intact, so that the rest of the payload gets parsed.
                 let from: UInt64 = random.next(below: 10) == 0 ? 0 : 17
                 let place = Int(from + random.next(below: UInt64(bytes.count) - from))
                 bytes[place] = UInt8(truncatingIfNeeded: random.next())
@@ -122,7 +122,7 @@ import Testing
             _ = receive(&a, bytes[...])
             #expect(a.load.bytes >= 0 && a.reception.heldCount <= Reception.window)
         }
-        // A floor far away, time and again.
+        // Repeatedly move the floor far ahead.
         (a, _) = try pair()
         for shift in 1..<62 { _ = receive(&a, payload(9, 5, floor: 1 << UInt64(shift), [(.fifo, 3)])) }
         #expect(a.counters.malformed == 0)
@@ -135,18 +135,18 @@ import Testing
         var (a, _) = try pair()
         #expect(receive(&a, payload(8, 5, [(.perfect, 1)])) == [])
         #expect(a.counters.stale == 1)
-        // For the process before this one, and for nobody in particular.
+        // Payloads addressed to this node's previous process, and to no process.
         #expect(receive(&a, payload(9, 4, [(.perfect, 1)])) == [])
         #expect(a.counters.misaddressed == 1)
         #expect(receive(&a, payload(9, 0, [(.fifo, 1)])) == [])
-        // They are told of this process; whoever knows it is told nothing.
+        // Such senders get a hello. A sender that already knows this process does not.
         #expect(payloads(flush(&a, at: Self.start)).count == 1)
-        // A new process of the peer's that knows nobody changes nothing yet.
+        // A new peer process that does not know this one yet changes nothing.
         #expect(receive(&a, payload(10, 0)) == [])
         #expect(a.peer == 9)
         #expect(receive(&a, payload(10, 5, [(.perfect, 0)])).count == 2)
         #expect(a.peer == 10 && a.counters.restarts == 1)
-        // From now on the one before is heard no more.
+        // From now on the previous process is ignored.
         #expect(receive(&a, payload(9, 5, [(.perfect, 1)])) == [])
     }
 
@@ -198,7 +198,7 @@ import Testing
         let effects = receive(&a, payload(9, 5, floor: 2, (1..<6).map { (.fifo, UInt64($0)) }))
         #expect(effects == [])
         #expect(a.counters.overflows == 2)
-        // The first one lets go three; the fifth and sixth have to come again.
+        // The first message releases three more. The fifth and sixth must be retransmitted.
         #expect(receive(&a, payload(9, 5, floor: 2, [(.fifo, 0)])).count == 4)
         #expect(receive(&a, payload(9, 5, floor: 2, [(.fifo, 4), (.fifo, 5)])).count == 2)
     }
@@ -211,7 +211,7 @@ import Testing
         #expect(payloads(flush(&b, at: Self.start)) == [])
         #expect(b.deadline == Self.start + b.options.acknowledgementDelay)
         #expect(payloads(flush(&b, at: b.deadline)).count == 1)
-        // Two at once are acknowledged at once.
+        // Two payloads are acknowledged immediately.
         for _ in 0..<2 {
             _ = try send(&a, .perfect, at: Self.start)
             for effect in flush(&a, at: Self.start) { pass(effect, to: &b, at: Self.start, &told) }
@@ -235,11 +235,11 @@ import Testing
             last = payloads(effects)
             #expect(last.count == 1)
         }
-        // As long as at first, up to a quarter more.
+        // The first timeouts stay at the minimum, plus up to 25 % of jitter.
         let least = a.options.shortestTimeout
         for time in times[..<6] { #expect(time >= least && time.nanoseconds <= least.nanoseconds * 5 / 4) }
         for (early, late) in zip(times[5...], times[6...]) {
-            // Then twice as long, until the longest.
+            // Then they double, up to the maximum.
             #expect(late > early || late >= a.options.longestTimeout)
             #expect(late.nanoseconds <= a.options.longestTimeout.nanoseconds * 5 / 4)
         }
@@ -258,7 +258,7 @@ import Testing
         for _ in 0..<200 { _ = try send(&a, .perfect, [UInt8](repeating: 0, count: 1_000), at: Self.start) }
         let first = payloads(flush(&a, at: Self.start))
         #expect(first.count == 12)
-        // Nobody answers: what is sent again gets less.
+        // Without acknowledgements, retransmissions stay within the congestion window.
         let now = Self.start + .seconds(1)
         let again = payloads(flush(&a, at: now))
         #expect(again.count <= 13 && again.count > 0)

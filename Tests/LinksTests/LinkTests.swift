@@ -3,7 +3,7 @@ import Testing
 
 @testable import Links
 
-/// A message that says which one it is.
+/// Returns a message that contains its own number.
 func labelled(_ number: Int, size: Int = 0) -> [UInt8] {
     var writer = ByteWriter()
     writer.fixed(UInt32(number))
@@ -16,7 +16,8 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
 }
 
 @Suite struct LinkTests {
-    /// Sends in bursts at random times, both ways, some of it in order; answers what was sent by node.
+    /// Sends bursts in both directions at random times, partly as FIFO. Returns the messages sent by each
+    /// node.
     private func exchange(_ world: inout LinkWorld, count: Int) throws -> [[(label: Int, number: UInt64)]] {
         var sent: [[(Int, UInt64)]] = [[], []]
         for label in 0..<count {
@@ -59,7 +60,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         }
     }
 
-    /// A FIFO message comes after all that were sent before it.
+    /// Checks that each FIFO message is delivered after all earlier messages.
     private func expectOrder(_ got: [LinkMessage]) {
         var highest = -1
         for message in got {
@@ -74,7 +75,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         var network = LinkWorld.Network()
         network.replays = 10
         var world = LinkWorld(nodes: 2, network: network, seed: seed)
-        // What the living process of each node sent.
+        // The messages sent by each node's current process.
         var open: [[UInt64: Int]] = [[:], [:]]
         var label = 0
         for round in 0..<12 {
@@ -103,7 +104,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         #expect(restarts.max() != 0, "who lives longest has seen the other one restart")
     }
 
-    /// Holds what was told of the messages of the living processes against what was delivered.
+    /// Compares the reported outcomes of the current processes' messages with what was delivered.
     private func check(_ world: inout LinkWorld, _ open: [[UInt64: Int]], isOver: Bool = false) {
         for node in 0..<2 {
             var got: [Int: Int] = [:]
@@ -123,7 +124,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
                 if isOver { #expect(told.count == 1, "nobody was told of \(label)") }
                 if case .expired(_, wasSent: false)? = told.first { #expect(got[label] == nil) }
                 guard isOver, case .acknowledged? = told.first else { continue }
-                // A FIFO message may have been held back when the process that had it ended.
+                // A FIFO message may still have been buffered when the receiving process ended.
                 if label % 2 == 0 { #expect(got[label] == 1, "\(label) was acknowledged and not delivered") }
             }
         }
@@ -168,7 +169,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
             switch heard.effect {
             case .acknowledged(let number):
                 told[number, default: 0] += 1
-                // Held messages were let go when their predecessors were given up.
+                // Buffered messages were released when their predecessors expired.
                 #expect(got.contains(numbers[number] ?? -1))
             case .expired(let number, let wasSent):
                 told[number, default: 0] += 1
@@ -205,7 +206,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         #expect(world.delivered(at: 1).filter { $0.bytes == [2] }.count > 10)
         let told = world.heard.filter { $0.node == 0 }.map(\.effect)
         #expect(told.last == .expired(second, wasSent: true))
-        // Besides that the peer is there it was only told how often they were sent.
+        // Apart from the connection event, only retransmissions were reported.
         #expect(told.dropLast().count { if case .repeated = $0 { false } else { true } } == 1)
         #expect(told.contains(.repeated(second, attempts: 10)))
         #expect(world.links[0][1].load == (0, 0))

@@ -2,12 +2,12 @@ import Primitives
 
 @testable import Links
 
-/// Nodes with a link between any two, under virtual time, on a network that loses, doubles and delays.
+/// Fully connected nodes under virtual time, on a network that drops, duplicates and delays payloads.
 struct LinkWorld {
     struct Network {
         var loss: UInt64 = 30, duplication: UInt64 = 20
         var delay = Instant.Span.microseconds(100)..<Instant.Span.milliseconds(20)
-        /// In a hundred payloads so many come once more at any time later.
+        /// The percentage of payloads that are replayed at a random later time.
         var replays: UInt64 = 0
     }
 
@@ -19,7 +19,7 @@ struct LinkWorld {
 
     struct Heard: Equatable {
         var node, peer: Int
-        /// The process that was told.
+        /// The process that received the effect.
         var process: UInt64
         var effect: Link.Effect
     }
@@ -28,7 +28,7 @@ struct LinkWorld {
     var random: SeededGenerator
     var network: Network
     var options: LinkOptions
-    /// By node and peer.
+    /// Indexed by node and peer.
     var links: [[Link]]
     var processes: [UInt64]
     var isUp: [Bool]
@@ -54,7 +54,7 @@ struct LinkWorld {
         }
     }
 
-    /// The node's process ends, and another one begins at once.
+    /// Replaces the node's process with a new one.
     mutating func restart(_ node: Int) {
         processes[node] += 1_000
         links[node] = makeLinks(node)
@@ -103,19 +103,19 @@ struct LinkWorld {
         var (low, high) = (0, pending.count)
         while low < high {
             let middle = (low + high) / 2
-            // The next one is the last, so that taking it is cheap.
+            // Keep the next event at the end, so that removing it is cheap.
             if pending[middle].at > event.at { low = middle + 1 } else { high = middle }
         }
         pending.insert(event, at: low)
     }
 
-    /// Lets a span of time pass.
+    /// Advances virtual time by `span`.
     mutating func run(for span: Instant.Span) {
         let end = now + span
         while step(until: end) {}
     }
 
-    /// Does what is next, if that is not after `end`. False if there is nothing: then it is `end`.
+    /// Runs the next event if it is due by `end`. Otherwise advances to `end` and returns false.
     mutating func step(until end: Instant) -> Bool {
         steps += 1
         var next = pending.last?.at ?? .never
@@ -150,7 +150,7 @@ struct LinkWorld {
         flush(event.to, event.from)
     }
 
-    /// What was delivered at a node, in order.
+    /// Returns the messages delivered at a node, in order.
     func delivered(at node: Int) -> [LinkMessage] {
         heard.compactMap { heard in
             guard heard.node == node, case .deliver(let message) = heard.effect else { return nil }

@@ -45,7 +45,8 @@ import Testing
         let parts = Parcel.parts(of: bytes(2_500), number: 3)
         for count in 0..<12 { #expect(parcels.receive(parts[0].prefix(count)) == nil) }
         #expect(parcels.malformed == 12)
-        // A part beyond the last, none at all, too many, a short one before the last, another count.
+        // Invalid fragments: an index out of range, a count of zero, too many fragments, a short non-final
+        // one, and a mismatched count.
         for (part, count, length) in [(3, 3, 10), (0, 0, 10), (0, 257, Parcel.partBytes), (0, 2, 10)] {
             var writer = ByteWriter()
             writer.fixed(UInt64(9))

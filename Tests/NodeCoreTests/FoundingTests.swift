@@ -4,7 +4,7 @@ import WAL
 
 @testable import NodeCore
 
-/// Nodes with empty folders that ask each other, by hand: who gets a vote, and when.
+/// Drives the bootstrap protocol by hand, to test which nodes may vote and when.
 @Suite struct FoundingTests {
     private static func node(_ number: UInt64, disk: UInt64? = nil) -> Founding {
         Founding(
@@ -20,7 +20,7 @@ import WAL
     private static let founded = Founding.Answer.standing(
         Standing(disk: 2, hasVote: true, founders: founders))
 
-    /// Asks all who are due, and tells the answers that `answer` gives.
+    /// Queries all due peers and delivers the replies that the closure returns.
     private func round(
         _ node: inout Founding, isEmpty: Bool = true, _ answer: (UInt64) -> Founding.Answer
     ) -> Standing? {
@@ -59,7 +59,7 @@ import WAL
         var first = Self.node(1)
         #expect(round(&first) { Self.empty($0) } == nil)
         #expect(round(&first) { Self.empty($0 == 2 ? 22 : 3) } == nil)
-        // Each is asked once more, one after the other.
+        // Each peer is queried once more, in turn.
         #expect(round(&first) { Self.empty($0 == 2 ? 22 : 3) } == nil)
         #expect(round(&first) { Self.empty($0 == 2 ? 22 : 3) }?.founders[1].disk == 22)
     }

@@ -7,12 +7,12 @@ import Wire
 
 @testable import NodeCore
 
-/// Three nodes whose links take a millisecond and whose disks answer at once, but for one that hangs.
+/// Three nodes whose links take a millisecond and whose disks are instant, except for one that hangs.
 private struct Trio {
     private static let members = (1...3).map { NodeID($0) }
     private(set) var now = Instant.zero
     private var nodes: [Node] = []
-    /// The place of the node whose disk does not answer.
+    /// The index of the node whose disk hangs.
     var hanging: Int?
     private var waiting: [(place: Int, event: NodeEvent)] = []
 
@@ -34,13 +34,13 @@ private struct Trio {
         }
     }
 
-    /// The place of the node that leads, if the others know it.
+    /// The index of the leader, if all nodes agree on it.
     var leader: Int? {
         let told = Set(nodes.map(\.replica.raft.leader))
         return told.count == 1 ? told.first?.flatMap { Self.members.firstIndex(of: $0) } : nil
     }
 
-    /// Lets time pass until something is so; false if it is not within a span.
+    /// Advances time until a condition holds. Returns false on timeout.
     mutating func wait(_ span: Instant.Span, until isSo: (Trio) -> Bool) -> Bool {
         let end = now + span
         while !isSo(self) {
@@ -73,7 +73,7 @@ private struct Trio {
         case .log(.persist(let persist)) where place != hanging:
             waiting.append((place, .log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend))))
         case .post(let envelope):
-            // The request's number tells whom to answer, and what.
+            // The request ID encodes the sender and the batch.
             let request = PeerRequestID(UInt64(place) << 32 | envelope.batch)
             guard let to = Self.members.firstIndex(of: envelope.to) else { return }
             waiting.append((to, .peerRequest(request, envelope, wantsJSON: false)))
@@ -91,7 +91,7 @@ private struct Trio {
         var trio = Trio()
         #expect(trio.wait(.seconds(5)) { $0.leader != nil })
         let leader = try #require(trio.leader)
-        // Without a write nothing is asked of the disk.
+        // Without a write the disk is not used.
         trio.hanging = leader
         #expect(!trio.wait(.seconds(5)) { $0.leader != leader })
         trio.write()

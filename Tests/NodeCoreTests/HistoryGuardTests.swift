@@ -8,7 +8,7 @@ import Wire
 
 @testable import NodeCore
 
-/// What node 1 does with the messages of other histories.
+/// Tests how node 1 handles messages from other histories.
 @Suite struct HistoryGuardTests {
     private static let wall = WallTime(milliseconds: 1_800_000_000_000)
     private static let foreign = HistoryStamp(id: HistoryID(99), since: LogIndex(2))

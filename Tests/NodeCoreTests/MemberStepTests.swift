@@ -6,7 +6,7 @@ import Testing
 @testable import Consensus
 
 @Suite struct MemberStepTests {
-    /// The members 1, 2 and 3, after these wishes.
+    /// Returns the member list 1, 2, 3 after these changes.
     private func list(_ wishes: [MemberWish], isWhole: Bool = false) throws -> ClusterMembers {
         var keyspace = Keyspace()
         let founders = (1...3).map { ClusterMember(id: NodeID($0), name: "n\($0)", url: "http://h\($0):1") }
@@ -32,7 +32,7 @@ import Testing
 
     private func nodes(_ numbers: Int...) -> [NodeID] { numbers.map { NodeID(UInt64($0)) } }
 
-    /// What the leader 1 does next if these others hold everything.
+    /// Returns the leader's next step if the `ready` peers have caught up.
     private func step(
         to list: ClusterMembers, from configuration: Configuration, ready: [NodeID], silent: [NodeID] = [],
         leader: Int = 1

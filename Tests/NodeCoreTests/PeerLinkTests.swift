@@ -21,7 +21,7 @@ extension Instant {
     fileprivate static func milliseconds(_ count: Int) -> Instant { .zero + .milliseconds(count) }
 }
 
-/// A ``PeerLink`` behind a reference, because `#expect` can't call what mutates.
+/// A ``PeerLink`` behind a reference, because `#expect` can't call mutating methods.
 @dynamicMemberLookup private final class Trial {
     private var link = PeerLink(NodeID(2))
 
@@ -82,7 +82,7 @@ private final class Window {
             messages: [note(1), note(2)])
     }
 
-    // MARK: Batches lost on purpose
+    // MARK: Deliberately dropped batches
 
     @Test(arguments: [false, true]) func `a lost batch makes room, and tells as much as silence does`(
         isCut: Bool
@@ -93,7 +93,7 @@ private final class Window {
         link.lost(batch, isCut: isCut)
         #expect(link.inFlight.isEmpty)
         #expect(link.roundTrip == nil && link.lastHeard == nil)
-        // Its writes may have arrived: what comes of it later gives none of them back.
+        // Its writes may have arrived, so a later failure returns none of them.
         #expect(link.failed(batch, reached: false).isEmpty)
         #expect(link.failures == (isCut ? 2 : 1))
         #expect(link.isFailing)
@@ -101,7 +101,7 @@ private final class Window {
         #expect(link.roundTrip == nil)
     }
 
-    // MARK: Held answers
+    // MARK: Held responses
 
     @Test func `a hand-over does not wait behind slow requests, and has one place of its own`() {
         for number in UInt64(1)...4 {
@@ -134,7 +134,7 @@ private final class Window {
         link.scheduleHeld(after: 9)
         hold(3, at: 1)
         link.scheduleHeld(after: 0)
-        // What wrote nothing need not wait, although it came last.
+        // A request that wrote nothing need not wait, although it came last.
         #expect(link.nextAnswer(durable: 6, at: .milliseconds(1))?.0.id == PeerRequestID(3))
         #expect(link.nextAnswer(durable: 8, at: .milliseconds(1))?.0.id == PeerRequestID(1))
         #expect(link.nextAnswer(durable: 8, at: .milliseconds(1)) == nil)
@@ -213,7 +213,7 @@ private final class Window {
         #expect(carried == [[1, 2, 3], [4], [5]])
     }
 
-    // MARK: Thin lines
+    // MARK: Low-bandwidth links
 
     private func append(_ indices: ClosedRange<UInt64>, term: UInt64 = 3, bytes: Int) -> PeerMessage {
         let entries = indices.map {
@@ -258,7 +258,7 @@ private final class Window {
             _ = link.enqueue(append(again, bytes: 100))
         }
         #expect(link.outbox == [append(7...7, bytes: 100)])
-        // Others are, and those of another leader.
+        // Other entries are queued, as are those of another leader.
         _ = link.enqueue(append(4...6, bytes: 100))
         _ = link.enqueue(append(5...6, term: 4, bytes: 100))
         #expect(link.outbox.count == 3)
@@ -283,7 +283,7 @@ private final class Window {
         #expect(!isSentAgain(5...5, at: 1000) && !isSentAgain(8...9, at: 1000))
         #expect(isSentAgain(9...9, at: 1000))
         #expect(isSentAgain(5...5, at: 2010) && !isSentAgain(7...7, at: 2010))
-        // It lacks some that go before.
+        // The peer lacks earlier entries.
         let refusal = AppendResponse(previous: .origin, outcome: .rejected(hint: .origin, last: .zero))
         var envelope = envelope(1)
         envelope.messages = [
@@ -382,7 +382,7 @@ private final class Window {
         #expect(link.outbox.last == forward(3...3))
     }
 
-    // MARK: What is heard
+    // MARK: Received batches
 
     @Test func `a batch is taken once`() {
         #expect(link.note(envelope(1), at: .milliseconds(3)))
@@ -414,7 +414,7 @@ private final class Window {
 }
 
 @Suite struct BatchWindowTests {
-    /// The window's promise, with nothing clever about it.
+    /// A naive reference model of the window.
     private struct Model {
         var seen: Set<UInt64> = []
         var newest: UInt64 = 0

@@ -5,7 +5,7 @@ import WAL
 
 @testable import NodeCore
 
-/// How long a node that starts waits for what others remember of it.
+/// Tests how long a starting node waits for its peers' replies.
 @Suite struct RecallingTests {
     private static let peers = [NodeID(2), NodeID(3)]
 

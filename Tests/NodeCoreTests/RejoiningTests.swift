@@ -7,14 +7,14 @@ import Wire
 
 @testable import NodeCore
 
-/// A node that has lost its disk, and gets everything later than it asks for it.
+/// Tests a node that has lost its disk and receives everything later than it requests it.
 @Suite struct RejoiningTests {
     private static let leader = NodeID(2)
     private static let configuration = Configuration(voters: (1...3).map { NodeID($0) })
     private var now = Instant.zero
     private var node: Node
     private var batch: UInt64 = 0
-    /// What the node wants to have in the log.
+    /// The commands that the node has proposed.
     private var asked: [[UInt8]] = []
 
     init() {
@@ -31,7 +31,7 @@ import Wire
         node.rejoin()
     }
 
-    /// Takes an event. The disk answers at once, and what the node sends arrives.
+    /// Handles an event. The disk completes immediately, and all messages arrive.
     private mutating func step(_ event: NodeEvent) {
         var events = [event]
         while !events.isEmpty {
@@ -58,7 +58,7 @@ import Wire
         for case .forward(let forward) in envelope.messages { asked += forward.commands }
     }
 
-    /// The leader says something.
+    /// Delivers a message from the leader.
     private mutating func hear(_ body: Message.Body) {
         batch += 1
         let message = Message(from: Self.leader, to: NodeID(1), term: Term(1), body: body)
@@ -68,7 +68,7 @@ import Wire
         step(.peerRequest(PeerRequestID(batch), envelope, wantsJSON: false))
     }
 
-    /// So many seconds pass, in which the leader lives.
+    /// Advances time while the leader sends heartbeats.
     private mutating func wait(seconds: Int) {
         for _ in 0..<seconds * 10 {
             now = now + .milliseconds(100)

@@ -6,7 +6,7 @@ import Testing
 
 @testable import NodeCore
 
-/// Damage that is found while a checkpoint is read for a peer.
+/// Tests corruption that is detected while a checkpoint is served to a peer.
 @Suite struct ServedCheckpointsTests {
     private static let bytes: [UInt8] = {
         var keyspace = Keyspace()
@@ -27,7 +27,7 @@ import Testing
         LogPosition(index: LogIndex(index), term: Term(1))
     }
 
-    /// Sends a part of a file; false if it is found damaged.
+    /// Serves a part of a file. Returns false if it is found corrupt.
     private mutating func send(_ bytes: [UInt8], _ range: Range<Int>, of index: UInt64 = 100) -> Bool {
         served.take(
             Array(bytes[range]), of: Self.position(index), at: UInt64(range.lowerBound),
@@ -49,7 +49,7 @@ import Testing
             let isSound = send(Self.bytes, range)
             #expect(isSound, "\(range)")
         }
-        // What began somewhere else can't be judged, and what it finds in the end is the peer's affair.
+        // A transfer that started elsewhere can't be verified here, so the peer has to check it.
         let isTaken = send(Self.damaged, middle..<end)
         #expect(isTaken && !served.isDamaged(Self.position(100)))
     }
@@ -76,7 +76,7 @@ import Testing
             let early = served.report(Self.position(100), at: now + .milliseconds(-1))
             #expect(early == nil, "after \(pause) s")
         }
-        // A new file that is bad again does not shorten it; one that was read whole does.
+        // A new file that is also corrupt does not reset the backoff. One that is read successfully does.
         served.replaced()
         #expect(!served.isDamaged(Self.position(100)))
         let isSound = send(Self.bytes, 0..<Self.bytes.count)

@@ -34,7 +34,8 @@ import Wire
             position: LogPosition(index: LogIndex(index), term: Term(term)), configuration: configuration)
     }
 
-    /// The leader of a term, node 2 or 3, names a snapshot; the fetch that this begins.
+    /// Delivers a snapshot reference from the term's leader, node 2 or 3. Returns the ID of the fetch that it
+    /// starts.
     private mutating func offer(_ index: UInt64, term: UInt64 = 1) -> UInt64? {
         let leader = NodeID(1 + term)
         batch += 1
@@ -63,7 +64,7 @@ import Wire
 
     @Test mutating func `a snapshot that is loaded does not hide that the next one's fetch fails`() {
         #expect(offer(10) != nil)
-        // Loaded is reported after a new leader has named its own.
+        // The first snapshot is loaded after a new leader has offered its own.
         let second = offer(20, term: 2)
         #expect(second != nil)
         var keyspace = Keyspace()

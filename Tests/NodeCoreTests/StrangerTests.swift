@@ -7,7 +7,7 @@ import Wire
 
 @testable import NodeCore
 
-/// A node that knows less of the members than others do.
+/// Tests a node whose member list is outdated.
 @Suite struct StrangerTests {
     static let founders = Configuration(voters: (1...3).map { NodeID($0) })
     private var node = Self.node(Keyspace())
@@ -26,7 +26,7 @@ import Wire
             ), incarnation: 1)
     }
 
-    /// The state after these have come and gone.
+    /// Returns the state after these membership changes.
     private func state(_ wishes: [MemberWish]) -> Keyspace {
         var keyspace = Keyspace()
         let founders = Self.founders.voters.map {

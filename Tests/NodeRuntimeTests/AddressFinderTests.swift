@@ -18,7 +18,7 @@ import Testing
         }
         let finder = try AddressFinder(for: peers) { peer, place, addresses in
             #expect(place == places[Int(peer.rawValue)])
-            // The name's report is never taken, so it comes again.
+            // The report for the host name is never accepted, so it is repeated.
             return found.post(Found(peer: peer.rawValue, first: addresses.first?.description))
                 && place != places[1]
         }

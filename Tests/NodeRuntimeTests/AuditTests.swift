@@ -130,7 +130,8 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         let file = try AuditFile(AuditLog(path: path, bytes: 1_000, older: 2), api) { _ in }
         for number in 0..<40 {
             file.post([record("/kv/k\(number)")])
-            // Each by itself, for what comes together stays together. Between two files there is none.
+            // Post each record separately, because a batch is never split across files. The path is briefly
+            // missing during a rotation.
             while (try? lines(path))?.last?["name"]?.string != "k\(number)" { usleep(100) }
         }
         file.stop()
@@ -187,7 +188,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
     }
 }
 
-/// What a thread has said.
+/// Collects the messages that a thread reports.
 private final class Reported: Sendable {
     private let all = Mutex<[String]>([])
     var texts: [String] { all.withLock { $0 } }

@@ -26,7 +26,7 @@ import WAL
         }
     }
 
-    /// A part of a checkpoint; nil if there is no such checkpoint.
+    /// Returns a chunk of a checkpoint; nil if there is no such checkpoint.
     private func part(
         _ index: UInt64, _ offset: UInt64, _ count: UInt64, of runner: CheckpointRunner
     ) throws -> (bytes: [UInt8], total: UInt64)? {
@@ -41,7 +41,7 @@ import WAL
         }
     }
 
-    /// The whole checkpoint, fetched in parts.
+    /// Fetches a whole checkpoint in chunks.
     private func fetch(_ index: UInt64, from runner: CheckpointRunner, step: UInt64) throws -> [UInt8] {
         var whole: [UInt8] = []
         while let (bytes, total) = try part(index, UInt64(whole.count), step, of: runner), !bytes.isEmpty {
@@ -51,7 +51,7 @@ import WAL
         return whole
     }
 
-    /// What becomes of a snapshot that comes in these parts: its state, or why it was refused.
+    /// Feeds a snapshot's chunks to the runner, and returns its state or the reason for its rejection.
     private func receive(
         _ parts: [[UInt8]], as reference: SnapshotReference, by runner: CheckpointRunner
     ) throws -> Result<Keyspace, SnapshotRefused> {
@@ -104,7 +104,7 @@ import WAL
         let follower = try CheckpointRunner()
         let result = try receive(split(bytes, every: 70_000), as: written.reference, by: follower)
         #expect(try result.get().digest == state.digest)
-        // It is durable, and a checkpoint of the follower's own from then on.
+        // The snapshot is durable, and is now one of the follower's own checkpoints.
         #expect(try follower.store.list() == leader.store.list())
         #expect(try fetch(4_000, from: follower, step: 1 << 20) == bytes)
     }
@@ -145,7 +145,7 @@ import WAL
         try disk.write([~byte[0]], to: file, at: middle)
     }
 
-    /// Asks for a whole checkpoint, which is damaged; what is told.
+    /// Requests a damaged checkpoint, and returns the position that is reported as damaged.
     private func damage(_ index: UInt64, of runner: CheckpointRunner) throws -> LogPosition {
         #expect(try part(index, 0, 1 << 20, of: runner) == nil)
         return try runner.reports.next {
@@ -196,7 +196,7 @@ import WAL
         #expect(reason(longer) != "it was installed")
         #expect(try follower.store.list().isEmpty)
         #expect(try Files.list(follower.folder.path).isEmpty)
-        // None of that is in the way of a sound one.
+        // The failures do not prevent a valid snapshot from being installed.
         #expect(
             try receive([bytes], as: written.reference, by: follower).get().digest == keyspace(300).digest)
     }
@@ -209,12 +209,12 @@ import WAL
         for promised in [reference(49), reference(51), reference(50, term: 2)] {
             #expect(
                 try reason(receive([bytes], as: promised, by: follower))
-                    == "it is not the snapshot that was promised")
+                    == "it is not the snapshot that the leader announced")
         }
         let stranger = try CheckpointRunner(cluster: 8)
         #expect(
             try reason(receive([bytes], as: reference(50), by: stranger))
-                == "it is not the snapshot that was promised")
+                == "it is not the snapshot that the leader announced")
         #expect(try follower.store.list().isEmpty && stranger.store.list().isEmpty)
     }
 
@@ -257,7 +257,7 @@ import WAL
             if case .checkpoint(.failed(let reason)) = $0 { reason } else { nil }
         }
         #expect(why.contains("own.tmp"))
-        // A folder where a file should be can't be removed by `unlink`.
+        // `unlink` cannot remove the directory that blocks the file.
         try PosixDisk().rename(blocked, to: "\(runner.folder.path)/away")
         #expect(try write(keyspace(10), with: runner).bytes > 0)
     }

@@ -4,7 +4,7 @@ import Testing
 @testable import Consensus
 @testable import NodeRuntime
 
-/// Whose copy is behind, as the leader sees it and as nodes tell each other.
+/// Tests the detection of lagging replicas, by the leader and from peers' reports.
 @Suite struct CopyWatchTests {
     private let second = NodeID(2)
     private let third = NodeID(3)
@@ -20,7 +20,7 @@ import Testing
         for tenth in 0..<100 {
             let now = Instant.zero + .milliseconds(100 * tenth)
             let commit = UInt64(10 * tenth + 10)
-            // One has what was committed a second ago, the other stands still from then on.
+            // One peer stays a second behind the commit index; the other stops advancing.
             let peers = [
                 peer(second, has: commit > 100 ? commit - 100 : 10), peer(third, has: min(commit, 100)),
             ]

@@ -68,7 +68,7 @@ import WAL
             }
         }
         disk.set { $0.stalls = false }
-        // One report for the first alone, one for all that came while it stalled.
+        // One report for the first persist, and one for all that arrived during the stall.
         var sequences: [UInt64] = []
         while sequences.last != 50 {
             sequences.append(
@@ -204,7 +204,7 @@ import WAL
             if case .log(.shown(1, let entries), _) = $0 { entries } else { nil }
         }
         #expect(shown == [entry(1), entry(2), entry(3)])
-        // The news that there is room again comes when a spare could be made.
+        // Free space is reported again once a spare segment has been allocated.
         #expect(
             try !runner.reports.next { if case .log(.storage(let isShort), _) = $0 { isShort } else { nil } })
     }

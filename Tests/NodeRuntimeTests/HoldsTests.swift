@@ -55,7 +55,7 @@ import Testing
                 #expect(
                     Set(due) == Set(list.filter { $0.value.due <= at(now) }.keys)
                         && Set(due).count == due.count)
-                // The next time is to come.
+                // The next due time must be in the future.
                 let next = max(later, now + 1)
                 for id in due {
                     holds[id]?.renewAt = at(next)

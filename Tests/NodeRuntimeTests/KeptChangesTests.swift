@@ -39,7 +39,7 @@ private struct History {
         BackupFileName(time: time(index), tag: identity?.rawValue ?? writer, content, node: node)
     }
 
-    /// Without a writer it is a file of an earlier release.
+    /// Without a writer, the file has the format of an earlier release.
     func file(_ range: ClosedRange<UInt64>, base: UInt64 = 2) throws -> ChangesFile {
         let id = BaseID(try checkpoint(state(base)).header)
         let origin = writer.map {
@@ -139,7 +139,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         try write(History(label: "ours", writer: 2, identity: HistoryID(9), node: "n2"), 4...8)
         try write(History(label: "other", writer: 3, identity: HistoryID(8), start: -1), 3...8)
         #expect(try replay(first, to: 7, isRenamed: true) == "valid")
-        // The backup was written before the history had its identity.
+        // The backup was written before the history had an ID.
         #expect(try replay(ours, to: 7) == "valid")
     }
 
@@ -165,7 +165,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         try write(old, 3...4)
         try write(old, 5...8)
         #expect(try replay(old, to: 7) == "valid")
-        #expect(try replay(History(label: "old", writer: 1), to: 7).contains("what is here ends at"))
+        #expect(try replay(History(label: "old", writer: 1), to: 7).contains("its incremental files end at"))
         try write(History(label: "restored", term: 2, start: 20), 6...12)
         #expect(try replay(old, to: 7) == "valid")
         #expect(try replay(old, to: 30).contains("different histories"))

@@ -13,7 +13,7 @@ import Testing
         #expect(levels.common == FormatLevel(2))
         levels.note("7", of: 1)
         #expect(levels.common == FormatLevel(3))
-        // Another process may be of another release.
+        // A new process may run another release.
         levels.forget(1)
         #expect(levels.common == nil)
     }

@@ -84,10 +84,10 @@ private struct Use {
         open.remove(connection(1))
         open.insert(connection(4))
         #expect(begin(.watch, 4) == nil && begin(.watch, 5) == "watches")
-        // The next request on a connection is another one.
+        // A new request on a connection ends its previous one.
         #expect(use.ask(limits, at: 1, on: 2) == nil)
         #expect(begin(.watch, 5) == nil)
-        // Who waited first and is told things now waits no more.
+        // A request that waited and now streams no longer counts as a waiter.
         open = []
         #expect(begin(.watch, 3) == nil && begin(.waiter, 6) == nil)
     }

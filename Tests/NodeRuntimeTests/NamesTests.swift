@@ -113,7 +113,7 @@ import Testing
 
     @Test(arguments: ["", "a b", "a/b", "ä", "a\n", String(repeating: "x", count: 65)])
     func `refuses names that would not fit in a URL`(name: String) {
-        #expect(refusal([(name: name, url: "http://h:1")], own: name).contains("is not a name"))
+        #expect(refusal([(name: name, url: "http://h:1")], own: name).contains("is not a valid name"))
     }
 
     @Test(arguments: [

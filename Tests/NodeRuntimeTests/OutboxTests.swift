@@ -14,7 +14,7 @@ import Testing
 
     private func id(_ number: UInt64) -> RequestID { RequestID(high: 1, low: number) }
 
-    /// A message to two peers, with parts of these numbers for each.
+    /// Records a message to two peers, with these fragment numbers for each.
     private func send(_ number: UInt64, _ delivery: MessageDelivery = .reliable, parts: [UInt64] = [1, 2]) {
         var record = MessageRecord(
             id: id(number), delivery: delivery, ordering: .none, channel: "c", from: "a",
@@ -42,7 +42,7 @@ import Testing
         #expect(states(1) == [.acked, .sent])
         outbox.end(1, .expired, to: peers[1], at: wall)
         #expect(states(1) == [.acked, .expired])
-        // It had come after all.
+        // The message had arrived after all.
         #expect(outbox.settle(id(1), .taken, in: "n3", of: peers[1], at: wall) == [])
         #expect(states(1) == [.acked, .acked])
     }
@@ -108,7 +108,7 @@ import Testing
         #expect(outbox.record(id(1)) == nil && outbox.record(id(2)) != nil)
     }
 
-    // MARK: Its messages by byte
+    // MARK: Encoding
 
     @Test func `what is said can be read back`() throws {
         let trace = TraceContext(traceHigh: 1, traceLow: 2, span: 3, isSampled: true, state: "shop=1")
@@ -125,7 +125,7 @@ import Testing
         let note = Note(sender: "a", recipient: "n2", channel: "c", id: id(7), body: [1, 2, 3])
         let whole = Spoken(note, Stamp(lamport: 1, hybrid: nil)).encoded()
         for count in 0..<(whole.count - 3) { #expect(Spoken(Array(whole.prefix(count))) == nil) }
-        // A time that no calendar has.
+        // Times outside the supported calendar range.
         for milliseconds in [-1, 253_402_300_800_000, Int64.max] {
             let time = HybridTime(WallTime(milliseconds: milliseconds))
             #expect(Spoken(Spoken(note, Stamp(hybrid: time)).encoded()) == nil)

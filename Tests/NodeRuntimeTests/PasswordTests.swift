@@ -69,7 +69,7 @@ import Testing
         #expect(known.isRight("zoe", Self.bytes("a"), form, at: now + .seconds(59)))
         #expect(!known.isRight("zoe", Self.bytes("a"), form, at: now + .seconds(60)))
         #expect(!known.isRight("zoe", Self.bytes("b"), form, at: now))
-        // Another password was chosen since.
+        // The password has been changed since.
         #expect(!known.isRight("zoe", Self.bytes("a"), Self.bytes("other"), at: now))
         #expect(show("a", 3) == .right)
     }
@@ -84,7 +84,7 @@ import Testing
         for number in 1...10 { #expect(show(number) == .new) }
         #expect(show(11) == .tooMany)
         #expect(show(12, by: "alice") == .new)
-        // One of them was right.
+        // One of the attempts was correct.
         _ = known.end(10, isRight: true, at: now)
         #expect(show(13) == .new)
         for number in 1...9 { _ = known.end(UInt64(number), isRight: false, at: now) }

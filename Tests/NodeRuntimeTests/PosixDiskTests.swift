@@ -139,10 +139,10 @@ import WAL
                 == "create \(missing)/sub: no such file (error 2)")
         try write("file", [])
         let inside = path("file/x")
-        #expect(failure { _ = try disk.create(inside) } == "create \(inside): not a folder (error 20)")
+        #expect(failure { _ = try disk.create(inside) } == "create \(inside): not a directory (error 20)")
         #expect(
             failure { try disk.syncDirectory(path("file")) }
-                == "sync \(path("file")): not a folder (error 20)")
+                == "sync \(path("file")): not a directory (error 20)")
     }
 
     @Test func `no descriptor is left open or passed on to child processes`() throws {

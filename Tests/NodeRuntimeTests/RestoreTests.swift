@@ -33,7 +33,7 @@ import WAL
             payload: put("key-\(index % 7)", "value-\(index)", number: index).encode())
     }
 
-    /// The state after so many of these commands.
+    /// Returns the state after `count` commands.
     private func state(_ count: UInt64) -> Keyspace {
         var keyspace = Keyspace()
         for index in 0..<count {
@@ -43,7 +43,7 @@ import WAL
         return keyspace
     }
 
-    /// Makes the folder of a node whose log holds so many commands.
+    /// Creates the data directory of a node whose log has `count` commands.
     private func prepare(entries count: UInt64, committed: UInt64, after base: UInt64 = 0) throws {
         var data = try DataFolder(disk: disk, path: configuration.dataDirectory)
         try data.initialise(as: identity, limits: smallLog)
@@ -134,7 +134,7 @@ import WAL
         #expect(found.replica.checkpoint.position.index == LogIndex(100))
         #expect(found.replica.keyspace.digest == state(200).digest)
         #expect(found.notes.contains { $0.contains("checkpoint") && $0.contains("damaged") })
-        // It is not found again, nor kept in place of a sound one.
+        // The damaged checkpoint is not found again, and does not displace a valid one.
         #expect(try restored().notes.isEmpty)
     }
 
@@ -150,7 +150,7 @@ import WAL
         try prepare(entries: 200, committed: 200, after: 150)
         try writeCheckpoint(150, flipping: 100)
         #expect(failure().contains("a checkpoint is missing or damaged"))
-        // And leaves everything for whoever repairs it.
+        // All files are left in place for repair.
         #expect(try Files.list("\(configuration.dataDirectory)/checkpoints").count == 1)
     }
 
@@ -166,7 +166,7 @@ import WAL
     @Test func `a checkpoint of another cluster is refused`() throws {
         try prepare(entries: 20, committed: 20)
         try writeCheckpoint(10, cluster: ClusterID(1))
-        #expect(failure().contains("is of another cluster"))
+        #expect(failure().contains("belongs to another cluster"))
     }
 
     @Test mutating func `a folder of another node or another cluster is refused`() throws {

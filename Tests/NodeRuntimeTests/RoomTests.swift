@@ -41,7 +41,7 @@ import Testing
         #expect(obstacle(1)?.kind == .disk)
         room.hear(query(shortage(.memory, "n3")), from: NodeID(3), at: .zero)
         #expect(obstacle(1) == shortage(.memory, "n3"))
-        // That there is room again is heard from the next request.
+        // The peer's next request clears its report.
         room.hear([], from: NodeID(3), at: .zero)
         room.forget(at: .zero + .seconds(3))
         #expect(obstacle(1) == nil)

@@ -7,7 +7,7 @@ import WatchProtocol
 @testable import NodeRuntime
 
 @Suite struct StreamsTests {
-    /// Tells its lines one after the other, of a state only the last one.
+    /// Emits its lines in order or, for a state, only the last one.
     private final class Source: StreamSource {
         let topic: StreamTopic
         var lines: [String] = []
@@ -31,7 +31,7 @@ import WatchProtocol
     private let streams = Streams()
     private let one = handle(1), two = handle(2)
 
-    /// What a stream is told, and "|" with its farewell if it is over.
+    /// Returns the stream's output, followed by "|" and its trailer if it has ended.
     private func step(
         _ handle: RequestHandle, at now: Int = 0, canTake: Bool = true, isStopping: Bool = false
     ) -> String {

@@ -1,4 +1,4 @@
-// What the tests share: folders that go away, loops on threads of their own, and short ways to make values.
+// Shared test support: temporary directories, loops on their own threads, and value builders.
 
 import API
 import Consensus
@@ -14,7 +14,7 @@ import WAL
 
 @testable import NodeRuntime
 
-/// A folder of the operating system that goes away with its owner.
+/// A temporary directory that is deleted with its owner.
 final class Folder {
     let path: String
 
@@ -41,7 +41,7 @@ let smallLog = WAL.Limits(
 let identity = FolderIdentity(
     cluster: ClusterID(7), node: NodeID(1), nodeName: "n1", group: .first, salt: 0x5a17)
 
-/// A new, empty log in the folder.
+/// Creates an empty log in the directory.
 func newLog<D: Disk>(in folder: Folder, on disk: D) throws -> WriteAheadLog<D> {
     try WriteAheadLog.create(disk: disk, directory: folder.path, identity: identity, limits: smallLog)
     return try WriteAheadLog(disk: disk, directory: folder.path, identity: identity, limits: smallLog)
@@ -53,7 +53,7 @@ func entry(_ index: UInt64, term: UInt64 = 1, bytes: Int = 100) -> Entry {
         payload: [UInt8](repeating: UInt8(truncatingIfNeeded: index), count: bytes))
 }
 
-/// A message that can be told from others by its round.
+/// Returns a message that is identified by its round.
 func sign(_ round: UInt64) -> Message {
     Message(from: NodeID(1), to: NodeID(2), term: Term(1), body: .heartbeatResponse(round: round))
 }
@@ -69,7 +69,7 @@ func put(_ key: String, _ value: String, number: UInt64) -> Command {
         operation: .put(key: Array(key.utf8), value: Array(value.utf8), guard: nil, returnPrevious: false))
 }
 
-/// A store after as many commands as `count`, which write to that many keys.
+/// Returns a store after `count` commands, each of which writes its own key.
 func keyspace(_ count: UInt64, valueBytes: Int = 20) -> Keyspace {
     var keyspace = Keyspace()
     for number in 0..<count {
@@ -92,7 +92,7 @@ extension Instant {
     static func milliseconds(_ count: Int) -> Instant { .zero + .milliseconds(count) }
 }
 
-/// Takes reports out of a mailbox one by one.
+/// Reads reports from a mailbox one by one.
 final class Reports {
     struct Missing: Error {}
 
@@ -101,7 +101,7 @@ final class Reports {
 
     init(capacity: Int = 1024) throws { mailbox = try Mailbox(capacity: capacity) }
 
-    /// The first report, from the next one on, that `pick` wants; those before it are dropped.
+    /// Returns the next report that `pick` selects, dropping those before it.
     func next<Result>(within span: Instant.Span = .seconds(20), _ pick: (NodeInput) -> Result?) throws
         -> Result
     {
@@ -116,7 +116,7 @@ final class Reports {
     }
 }
 
-/// A ``DiskLoop`` on a thread of its own.
+/// Runs a ``DiskLoop`` on its own thread.
 final class DiskRunner {
     let inbox: Mailbox<LogCommand>
     let reports: Reports
@@ -145,7 +145,7 @@ final class DiskRunner {
     deinit { stop() }
 }
 
-/// A ``CheckpointLoop`` on a thread of its own, over a folder of its own.
+/// Runs a ``CheckpointLoop`` on its own thread, in its own directory.
 final class CheckpointRunner {
     let folder: Folder
     let store: CheckpointStore<PosixDisk>

@@ -6,7 +6,7 @@ import Replication
 import Store
 import Testing
 
-// What the node tells of traced requests, and of those that are to be explained.
+// Tests the logging of traced requests and the timings for `?explain`.
 @testable import API
 @testable import NodeRuntime
 
@@ -48,9 +48,9 @@ import Testing
         func text(_ deed: RequestNews.Deed) throws -> String {
             "\(RequestNews(deed: deed, trace: try traced().trace, parent: 3))"
         }
-        #expect(try text(.tookWrite(from: "n2", refusal: nil)) == "took a write from n2")
+        #expect(try text(.tookWrite(from: "n2", refusal: nil)) == "accepted a write from n2")
         #expect(
-            try text(.tookWrite(from: "n2", refusal: "overloaded")) == "refused a write from n2: overloaded")
+            try text(.tookWrite(from: "n2", refusal: "overloaded")) == "rejected a write from n2: overloaded")
         #expect(try text(.delivered(from: "me", channel: "c")) == "message from me in channel c")
     }
 }
@@ -78,7 +78,7 @@ import Testing
         times.noteForward(Forward(term: Term(1), commands: [command]), at: .milliseconds(milliseconds))
     }
 
-    /// The stages and their milliseconds.
+    /// Returns the stages and their durations in milliseconds.
     private mutating func finish(_ number: UInt64, committed: Int? = nil, at milliseconds: Int) -> String {
         guard let times = times.finish(Self.id(number)) else { return "none" }
         let committed = committed.map { Instant.milliseconds($0) }

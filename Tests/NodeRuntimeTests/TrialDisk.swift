@@ -7,16 +7,16 @@ import WAL
 
 @testable import NodeRuntime
 
-/// The operating system's disk, with troubles that a test switches on and off from another thread.
+/// The real disk, with faults that a test switches on and off from another thread.
 final class TrialDisk: Disk, Sendable {
     struct Trouble {
-        /// The error of every write, reservation and creation.
+        /// The error for every write, allocation and creation.
         var writes: Int32?
-        /// The error of every sync.
+        /// The error for every sync.
         var syncs: Int32?
-        /// Syncs wait.
+        /// Whether syncs block.
         var stalls = false
-        /// How many syncs have waited.
+        /// The number of syncs that have blocked.
         var stalled = 0
     }
 
@@ -25,7 +25,7 @@ final class TrialDisk: Disk, Sendable {
 
     func set(_ change: (inout Trouble) -> Void) { trouble.withLock { change(&$0) } }
 
-    /// Waits, ten seconds at most, until a sync waits.
+    /// Waits up to ten seconds for a sync to block.
     func waitForStall() {
         for _ in 0..<10_000 where trouble.withLock({ $0.stalled }) == 0 {
             CurrentThread.sleep(for: .milliseconds(1))

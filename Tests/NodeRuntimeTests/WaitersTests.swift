@@ -46,7 +46,7 @@ import Testing
             Waiter(handle: handle(slot), cause: cause, deadline: .milliseconds(milliseconds)))
     }
 
-    /// The connections that are looked at, in order, those whose time is over as negative numbers.
+    /// Returns the slots of the due connections in order, negated for those that timed out.
     private mutating func due(at milliseconds: Int = 0) -> [Int] {
         waiters.due(in: store, at: .milliseconds(milliseconds)).map { waiter, isOver in
             isOver ? -Int(waiter.handle.slot) : Int(waiter.handle.slot)
@@ -184,7 +184,7 @@ import Testing
         hold(3, .message(try local("/inbox/n1?wait=1s")))
         hold(4, .change(try read("/kv?wait=1s&after=1")))
         for slot in [1, 3, 4, 9] as [UInt32] { waiters.remove(handle(slot)) }
-        // The slot's next connection is another one.
+        // A later connection in the same slot is a different one.
         waiters.remove(RequestHandle(slot: 2, generation: 2))
         #expect(waiters.count == 1)
         write("a")
@@ -254,7 +254,7 @@ import Testing
         #expect(waiters.isEmpty && waiters.requests.isEmpty)
     }
 
-    // MARK: Requests that are tried again
+    // MARK: Requests that are retried
 
     private let jobs = RowKey(.queue, "jobs")
 

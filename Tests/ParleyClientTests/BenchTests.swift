@@ -16,7 +16,10 @@ import Testing
         ("HTTP/1.0 200 OK\r\nContent-Length: 1\r\n\r\nx", 200, true),
         ("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\nx", 200, false),
         (
-            "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\na;x=y\r\n0123456789\r\n0\r\n\r\n",
+            """
+            HTTP/1.1 200 OK\r\nTransfer-Encoding: \
+            chunked\r\n\r\n5\r\nhello\r\na;x=y\r\n0123456789\r\n0\r\n\r\n
+            """,
             200, false
         ),
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: Chunked\r\n\r\n0\r\nTrailer: x\r\n\r\n", 200, false),
@@ -162,7 +165,7 @@ import Testing
         #expect(result.failed == 1)
         #expect(result.unsent == 0)
         #expect(result.latency.count == 19)
-        // All but the first were due while the server stood still, and waited 60 ms or more for it.
+        // All but the first request were scheduled while the server was paused, and waited at least 60 ms.
         #expect(result.latency.quantile(0.1) > 50_000_000)
         #expect(result.latency.max > 200_000_000)
     }

@@ -95,7 +95,7 @@ private func serve(
             (["fault", "pause", "n1"], "--for"),
             (["barrier", "set", "b"], "--parties"), (["barrier", "set", "b", "--parties", "x"], "--parties"),
             (["lst"], "did you mean list?"), (["task", "lsit"], "did you mean list?"),
-            (["events", "publsh", "a"], "did you mean publish?"), (["guardian", "x"], "by itself"),
+            (["events", "publsh", "a"], "did you mean publish?"), (["guardian", "x"], "is internal"),
             (["lease", "hold", "--ttl", "5s", "--put", "k"], "key=value"),
             (["task", "add", String(standingFor: [0x6b, 0xe9])], "k\\xe9"),
         ] as [([String], String)])

@@ -13,7 +13,7 @@ private func token(_ variables: [String: String]) throws -> String? {
     try environment(variables).endpoints("a:1")[0].token
 }
 
-/// The variables that a command gets from a parent that has these.
+/// Returns the environment that a command gets from a parent with these variables.
 private func child(
     of variables: [String: String], fencingToken: UInt64? = nil, tokenFile: String? = nil
 ) throws -> [String: String] {

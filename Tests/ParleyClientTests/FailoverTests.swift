@@ -227,7 +227,7 @@ import Testing
         defer { node.stop() }
         var client = try client(node.url)
         #expect(try client.get([107]) == nil)
-        // A 404 of something that is no node must not pass for an absent key.
+        // A 404 from a server that is not a node must not be mistaken for a missing key.
         #expect(throws: ClientError.self) { _ = try client.get([107]) }
     }
 
@@ -276,7 +276,7 @@ import Testing
         defer { node.stop() }
         var client = try client(node.url)
         let nodes = try client.status()
-        // n1's own URL does not lead anywhere from here, but the endpoint turned out to be n1.
+        // n1's advertised URL is unreachable from here, but the endpoint turns out to be n1.
         #expect(nodes.map(\.name) == ["n1", "n2"])
         #expect(nodes[0].report?.commitIndex == 15)
         #expect(nodes[1].report == nil && nodes[1].failure != nil)

@@ -1,17 +1,17 @@
-// Nodes that do as they are told: real sockets on the loopback interface, answers from a script.
+// Fake nodes that serve scripted responses over real loopback sockets.
 
 import Glibc
 import Platform
 import Primitives
 import Synchronization
 
-/// What a fake node does with one request.
+/// A fake node's reaction to one request.
 enum FakeReply: Sendable {
-    /// Answers.
+    /// Sends a response.
     case answer(Int, fields: [String] = [], body: String = "")
     /// Reads the request and closes the connection.
     case close
-    /// Reads the request and says nothing, for so long.
+    /// Reads the request and sends nothing for this long.
     case silence(Instant.Span)
     /// Sends these bytes as they are, then closes.
     case raw(String)
@@ -40,7 +40,7 @@ final class FakeEndpoint: Sendable {
 
     func stop() { stopped.store(true, ordering: .relaxed) }
 
-    /// An address at which nobody listens.
+    /// Returns an address with no listener.
     static func nobody() throws -> String {
         let listener = try TCPListener(on: "127.0.0.1:0")
         return "http://\(listener.address)"
@@ -76,7 +76,7 @@ final class FakeEndpoint: Sendable {
         let bytes = Array(text.utf8)
         _ = bytes.withUnsafeBytes { connection.send($0) }
         connection.finishSending()
-        // Until the client has read it all: closing early could reset the connection under it.
+        // Wait until the client has read everything: closing early could reset the connection.
         var chunk = [UInt8](repeating: 0, count: 1024)
         while waitReadable(connection.number),
             chunk.withUnsafeMutableBytes({ connection.receive(into: $0) }) != .ended

@@ -45,7 +45,7 @@ import Testing
         #expect(StatusLine.fit(String(repeating: "x", count: 300), columns: 200).count == 80)
     }
 
-    /// What came into a log.
+    /// Collects log lines.
     private final class Lines: Sendable {
         private let lines = Mutex<[String]>([])
         func add(_ line: String) { lines.withLock { $0.append(line) } }

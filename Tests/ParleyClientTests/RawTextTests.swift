@@ -8,7 +8,7 @@ import Testing
             [], Array("plain, caf\u{e9}, \u{1F600}".utf8), [0x63, 0xe9], [0xff, 0xfe, 0x00, 0x80],
             [0xe2, 0x82],
             [0xed, 0xa0, 0x80], [0xf4, 0x90, 0x80, 0x80],
-            // The characters that stand for bytes elsewhere.
+            // The characters used to escape invalid bytes.
             Array("\u{10FF7F}\u{10FF80}\u{10FFE9}\u{10FFFF}".utf8),
         ] as [[UInt8]])
     func `any bytes come back`(bytes: [UInt8]) {

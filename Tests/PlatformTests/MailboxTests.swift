@@ -75,7 +75,7 @@ import Testing
         let waited = Clock.now() - start
         #expect(batch.isEmpty)
         #expect(waited >= .milliseconds(30) && waited < .seconds(5))
-        // A ring without an element does not end the wait.
+        // A wake-up without an element does not end the wait.
         mailbox.bell.ring()
         mailbox.wait(until: Clock.now() + .milliseconds(10), into: &batch)
         #expect(batch.isEmpty)
@@ -93,7 +93,7 @@ private struct Sender: Sendable {
     }
 }
 
-/// Holds a thread where only copyable values can be.
+/// Wraps a thread so that it can be stored where a copyable value is required.
 private final class Running: Sendable {
     private let thread: Mutex<OwnedThread?>
     init(_ thread: consuming sending OwnedThread) { self.thread = Mutex(thread) }
@@ -101,7 +101,7 @@ private final class Running: Sendable {
 }
 
 @Suite(.timeLimit(.minutes(1))) struct ThreadTests {
-    /// Something that cannot be copied and is not `Sendable`.
+    /// A value that is neither copyable nor `Sendable`.
     private struct Loop: ~Copyable {
         var memory = UnsafeMutablePointer<Int>.allocate(capacity: 1)
         let out: Mailbox<String>

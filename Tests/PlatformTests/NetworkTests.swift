@@ -52,14 +52,14 @@ import Testing
         let first = try TCPListener(on: "127.0.0.1:0")
         let address = first.address.description
         let error = #expect(throws: ListenError.self) { _ = try TCPListener(on: address) }
-        #expect(error?.description == "cannot listen on \(address): another process listens there")
+        #expect(error?.description == "cannot listen on \(address): the address is in use by another process")
     }
 
     @Test func `every address of the machine serves both families`() throws {
         let listener = try TCPListener(on: ":0")
         for host in ["127.0.0.1", "[::1]"] {
             guard let client = try? Descriptor.connected(to: "\(host):\(listener.address.port)") else {
-                // A machine without IPv6 has only the first.
+                // A machine without IPv6 can connect only to the first address.
                 #expect(host == "[::1]")
                 continue
             }
@@ -89,7 +89,7 @@ import Testing
         #expect(receive(server) == .ended)
         #expect(send("late", on: server) == .moved(4))
         #expect(receive(client) == .moved(4))
-        // Fill the way until it blocks.
+        // Fill the socket buffers until the send blocks.
         let block = [UInt8](repeating: 1, count: 1 << 20)
         var sent = 0
         while case .moved(let count) = block.withUnsafeBytes({ server.send($0) }) { sent += count }
@@ -205,7 +205,7 @@ import Testing
             var wanted = pollfd(fd: socket.number, events: Int16(POLLOUT), revents: 0)
             return poll(&wanted, 1, milliseconds) == 1
         }
-        /// Lets the listener end in between; who began late is handed back.
+        /// Closes the listener partway through, and returns the client that started connecting late.
         func end(_ listener: consuming TCPListener) -> Descriptor {
             let port = listener.address.port
             let early = begin(port)

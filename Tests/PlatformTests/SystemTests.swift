@@ -43,7 +43,7 @@ import Testing
             number = descriptor.number
             #expect(fcntl(number, F_GETFD) >= 0)
         }
-        // Another test may have got the number meanwhile; then it is not /dev/null any more.
+        // Another test may have reused the descriptor number, which then no longer refers to /dev/null.
         number = try Files.open("/dev/null", .read).release()
         #expect(fcntl(number, F_GETFD) == FD_CLOEXEC)
         close(number)

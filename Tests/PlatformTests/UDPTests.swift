@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite struct UDPTests {
-    /// What comes within a second.
+    /// Waits up to a second for a datagram.
     private func receive(_ socket: borrowing UDPSocket, into buffer: inout [UInt8]) throws -> Int? {
         var poller = try Poller()
         try poller.add(socket.descriptor, token: 1, for: .read)

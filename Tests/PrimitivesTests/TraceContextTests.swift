@@ -16,7 +16,7 @@ import Testing
         #expect(trace.traceID == "4bf92f3577b34da6a3ce929d0e0e4736" && trace.spanID == "00f067aa0ba902b7")
     }
 
-    /// After the Recommendation's rules for versions, and for flags that are not known.
+    /// Follows the Recommendation's rules for versions and unknown flags.
     @Test(arguments: [
         ("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00", "00"),
         ("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-ff", "01"),

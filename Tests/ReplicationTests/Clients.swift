@@ -1,20 +1,20 @@
-// What clients ask of a cluster, and what must hold of the answers: reliability comes down to this file.
+// The client workload, and the correctness checks on its responses.
 import Consensus
 import Primitives
 import Replication
 import Store
 import Testing
 
-/// One request of a client, and what became of it.
+/// One client request and its result.
 struct ClientRequest {
     enum Kind: Equatable {
         /// Writes a key of its own.
         case put
-        /// Adds one to a number that all share.
+        /// Increments a shared counter.
         case increment
-        /// Adds one to a number of its own.
+        /// Increments its own counter.
         case incrementOwn
-        /// Deletes the key of an earlier put that was answered.
+        /// Deletes the key of an earlier, acknowledged put.
         case delete(of: UInt64)
         case read
     }
@@ -27,9 +27,9 @@ struct ClientRequest {
     var kind: Kind
     var node: NodeID
     var deadline: Instant
-    /// The greatest revision that any client had seen when it was made.
+    /// The greatest revision that any client had seen when the request was sent.
     var seen: Revision
-    /// The shared number, as far as any client had seen it.
+    /// The greatest value of the shared counter that any client had seen.
     var seenCount: Int64
     /// Snapshots that the node had installed.
     var installs: Int
@@ -50,8 +50,8 @@ final class Clients {
     /// For each node: its incarnation and the last revision that a stale read saw in it.
     private var stale: [NodeID: (incarnation: Int, revision: Revision)] = [:]
     var isActive = true
-    /// By how much a node's state may be older than it says: an election timeout, for which a deposed leader
-    /// may not know that it is one, and the time that messages take.
+    /// How much staler a node's state may be than it reports: an election timeout, during which a deposed
+    /// leader may not know it, plus the message delay.
     private let currencyTolerance = Instant.Span.milliseconds(1_300)
 
     init(_ cluster: Cluster, seed: UInt64) {
@@ -60,7 +60,7 @@ final class Clients {
         cluster.observe = { [unowned self] node, effect in observe(node, effect) }
     }
 
-    /// Requests without an answer.
+    /// The number of requests without a response.
     private(set) var open = 0
     func count(_ condition: (ClientRequest) -> Bool) -> Int {
         requests.values.reduce(0) { $0 + (condition($1) ? 1 : 0) }
@@ -76,9 +76,9 @@ final class Clients {
         }
     }
 
-    // MARK: Asking
+    // MARK: Requests
 
-    /// Keeps asking, about every `pause`, until inactive.
+    /// Sends requests at about this interval until it is deactivated.
     func ask(every pause: Instant.Span) {
         guard isActive else { return }
         for _ in 0...generator.next(below: 3) { askSomething() }
@@ -108,7 +108,7 @@ final class Clients {
                 in: .milliseconds(patience.lowerBound) ..< .milliseconds(patience.upperBound)))
     }
 
-    /// A put that was answered and that nobody has tried to delete.
+    /// Returns an acknowledged put that no client has tried to delete.
     private func victim() -> UInt64? {
         guard lastToken > 0 else { return nil }
         let token = 1 + generator.next(below: lastToken)
@@ -144,14 +144,14 @@ final class Clients {
         return token
     }
 
-    /// A node was stopped: its clients learn nothing more.
+    /// Fails the pending requests of a stopped node.
     func lost(_ node: NodeID) {
         for (token, request) in requests where request.node == node && request.end == nil {
             end(token, request.kind == .read ? .refused : .unknown)
         }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private func end(_ token: UInt64, _ end: ClientRequest.End) {
         if requests[token]?.end == nil { open -= 1 }
@@ -189,7 +189,7 @@ final class Clients {
         }
     }
 
-    /// The request that gets an answer, its only one.
+    /// Returns the request for a response, checking that it is the only response.
     private func take(_ token: UInt64, _ node: Node) -> ClientRequest? {
         guard let request = requests[token] else {
             Issue.record("an answer to \(token), which was never asked")
@@ -237,9 +237,10 @@ final class Clients {
         return Int64(String(decoding: item.value, as: UTF8.self)) ?? -1
     }
 
-    // MARK: Looking
+    // MARK: Checks
 
-    /// Stale reads: what a node holds never goes back while it runs, and it is as new as the node says.
+    /// Checks stale reads: a running node's revision never decreases, and its state is as fresh as it
+    /// reports.
     private func lookAround() {
         for node in cluster.nodes where node.isUp {
             let revision = node.replica.keyspace.revision
@@ -258,7 +259,7 @@ final class Clients {
         }
     }
 
-    /// What must hold in the end, when all is healed and every request has its answer.
+    /// Checks the final state, after all faults are healed and every request has a response.
     func checkFinalState(_ keyspace: Keyspace) {
         var shared: (least: Int64, most: Int64) = (0, 0)
         for (token, request) in requests.sorted(by: { $0.key < $1.key }) {

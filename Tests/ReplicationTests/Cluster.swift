@@ -1,18 +1,18 @@
-// A cluster in memory: replicas with a disk that syncs late and loses what was not synced, and a network that loses,
-// delays, repeats and reorders. Time is virtual, and everything follows from the seed.
+// An in-memory cluster of replicas. Its disks sync late and lose unsynced writes, and its network loses,
+// delays, duplicates and reorders messages. Time is virtual, and the seed determines the run.
 import Consensus
 import Primitives
 import Replication
 import Store
 import Testing
 
-/// One node: its replica, and what its owner does for it.
+/// One node: a replica and its driver.
 final class Node {
     let id: NodeID
     var replica: Replica
-    /// What has reached the platter.
+    /// The durable state.
     var disk: NodeDisk
-    /// What was written, synced or not.
+    /// The written state, synced or not.
     var memory: NodeDisk
     var unsynced: [Persist] = []
     var isUp = true
@@ -21,9 +21,9 @@ final class Node {
     var hasTurn = false
     var wake = Instant.never
     var wallSkew: Int64 = 0
-    /// Forwards that came in this incarnation, so that none is taken twice.
+    /// The forwards received in this incarnation, for deduplication.
     var seen: Set<UInt64> = []
-    /// Turns at one instant, to find loops that never sleep.
+    /// The number of turns at one instant, to detect busy loops.
     var turns = (at: Instant.zero, count: 0)
     /// Snapshots of a leader installed by this node.
     var installs = 0
@@ -41,7 +41,7 @@ final class Cluster {
     struct Faults {
         var loss: UInt64 = 0  // of 1000
         var duplicates: UInt64 = 0  // of 1000
-        /// Of 1000 forwards that are lost, those whose sender is told, sooner or later.
+        /// How many of 1000 lost forwards are eventually reported to their sender.
         var tellsLoss: UInt64 = 0
         var delay = Instant.Span.microseconds(500)..<Instant.Span.milliseconds(2)
         var sync = Instant.Span.microseconds(100)..<Instant.Span.milliseconds(1)
@@ -67,7 +67,7 @@ final class Cluster {
     }
 
     var faults = Faults()
-    /// Whether the log is cut at the newest checkpoint already, so that nodes need snapshots sooner.
+    /// Whether the log is compacted up to the newest checkpoint, so that nodes need snapshots sooner.
     var cutsEagerly = false
     private(set) var now = Instant.zero
     private(set) var nodes: [Node] = []
@@ -75,9 +75,9 @@ final class Cluster {
     let storeLimits: Store.Limits
     private let tune: (inout Raft.Options) -> Void
     var generator: SeededGenerator
-    /// Told of each effect, after the turn's last event.
+    /// Called for each effect, after the turn's last event.
     var observe: (Node, ReplicaEffect) -> Void = { _, _ in }
-    /// Told of each message handed to the network.
+    /// Called for each message sent.
     var onSend: (PeerMessage, _ from: NodeID, _ to: NodeID) -> Void = { _, _, _ in }
     private var blocked: Set<Link> = []
     private var queue = TimeQueue<Item>()
@@ -110,9 +110,9 @@ final class Cluster {
         return disk.restore(options: options, limits: limits, seed: generator.next(), now: now)
     }
 
-    // MARK: What a test may do
+    // MARK: Test interface
 
-    /// The node that leads in the latest term, if any that is up does.
+    /// The running leader with the latest term, if any.
     var leader: Node? {
         nodes.filter { $0.isUp && $0.replica.raft.role == .leader }
             .max { $0.replica.raft.term < $1.replica.raft.term }
@@ -124,7 +124,7 @@ final class Cluster {
         now = end
     }
 
-    /// Runs until `condition` holds or `limit` has passed; says whether it does.
+    /// Runs until `condition` holds or `limit` has passed. Returns whether it holds.
     func run(upTo limit: Instant.Span, until condition: () -> Bool) -> Bool {
         let end = now + limit
         while !condition() {
@@ -138,7 +138,7 @@ final class Cluster {
         queue.add(.call(body), at: now + span)
     }
 
-    /// Hands an event to a node, in a turn with all others of this instant.
+    /// Delivers an event to a node, in the same turn as all others of this instant.
     func post(_ event: ReplicaEvent, to id: NodeID) {
         let node = self[id]
         guard node.isUp else { return }
@@ -160,7 +160,7 @@ final class Cluster {
         }
     }
 
-    /// Stops a node at once. Some of what was not synced may have reached the disk all the same.
+    /// Crashes a node. Some unsynced writes may still have reached the disk.
     func crash(_ id: NodeID) {
         let node = self[id]
         guard node.isUp else { return }
@@ -192,7 +192,7 @@ final class Cluster {
 
     func chance(_ ofThousand: UInt64) -> Bool { ofThousand > 0 && generator.next(below: 1000) < ofThousand }
 
-    // MARK: The machinery
+    // MARK: Event loop
 
     private func runOne() {
         guard let (time, item) = queue.take() else { return }
@@ -230,7 +230,7 @@ final class Cluster {
         queue.add(.wake(node.id, incarnation: node.incarnation), at: deadline)
     }
 
-    /// As the node loop does it.
+    /// Runs one turn, as the node loop does.
     private func takeTurn(_ node: Node) {
         node.turns = node.turns.at == now ? (now, node.turns.count + 1) : (now, 1)
         precondition(node.turns.count < 5_000, "node \(node.id) never sleeps: \(node.replica.raft)")
@@ -329,7 +329,7 @@ final class Cluster {
         post(.received(message, from: from), to: to)
     }
 
-    /// The sender may hear that its message was lost, perhaps long after it has sent others.
+    /// The sender may be notified of the loss, possibly long after it has sent other messages.
     private func lose(_ message: PeerMessage, _ from: NodeID, _ to: NodeID, isCertain: Bool) {
         let sender = self[from]
         guard sender.isUp, chance(faults.tellsLoss) else { return }
@@ -350,7 +350,8 @@ final class Cluster {
         node.checkpoints += 1
         node.disk.keep(keyspace, reference)
         node.memory.keep(keyspace, reference)
-        // The log is kept for the older one, or not at all, and can only be cut where it has arrived.
+        // Keep the log for the older checkpoint, unless compaction is eager. Only durable entries can be
+        // compacted.
         let kept = cutsEagerly ? reference.position.index : node.memory.olderCheckpoint
         var cut = min(kept, node.disk.lastIndex)
         for persist in node.unsynced {
@@ -377,7 +378,7 @@ final class Cluster {
         post(.snapshotLoaded(loaded, reference), to: node.id)
     }
 
-    /// As it arrives: written as a file and read again.
+    /// Round-trips the state through the checkpoint format, as a real transfer does.
     private func copy(_ keyspace: Keyspace, _ reference: SnapshotReference) -> Keyspace? {
         var writer = CheckpointWriter(
             keyspace, cluster: ClusterID(1), configuration: reference.configuration.encode())

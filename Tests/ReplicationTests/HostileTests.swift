@@ -5,7 +5,7 @@ import Testing
 
 @testable import Replication
 
-/// Messages that no honest node would send, with numbers at the edges: they may be of no use, but they never trap.
+/// Messages with extreme values that no correct node would send must never cause a trap.
 struct HostileTests {
     private static let edges: [UInt64] = [0, 1, 2, 3, 1 << 62, .max - 1, .max]
 
@@ -55,8 +55,8 @@ struct HostileTests {
             for _ in 0..<20 {
                 let term = Term(Self.edges[Int(generator.next(below: 5))])
                 let body = Self.body(&generator)
-                // Honest in one thing: a matched index beyond the log, or a lie of the elected leader, is not for a
-                // crash-tolerant protocol to survive in safety. It is to survive it without a trap.
+                // A crash-tolerant protocol need not stay safe under a match index beyond the log or a lying
+                // leader. It only must not trap.
                 owner.turn(owner.message(body, from: Owner.peers[round % 2], term: term))
                 owner.now = owner.now + .milliseconds(1)
             }

@@ -3,7 +3,7 @@ import Primitives
 import Replication
 import Store
 
-/// What goes wrong in a run: each kind of fault is switched on or off by the seed, so that runs differ in kind.
+/// Injects faults. The seed enables or disables each kind, so that runs differ.
 struct Nemesis {
     let cluster: Cluster
     let clients: Clients
@@ -38,7 +38,7 @@ struct Nemesis {
         cluster.nodes[Int(generator.next(below: UInt64(cluster.nodes.count)))]
     }
 
-    /// Something may go wrong, or right again.
+    /// Randomly injects or heals a fault.
     mutating func strike() {
         if crashes { crashOrRestart() }
         if partitions { cutOrHeal() }
@@ -88,7 +88,7 @@ struct Nemesis {
         }
     }
 
-    /// Everything is well again, and stays so.
+    /// Heals all faults for the rest of the run.
     func end() {
         cluster.heal()
         cluster.faults = Cluster.Faults()

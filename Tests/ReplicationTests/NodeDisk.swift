@@ -3,7 +3,7 @@ import Primitives
 import Replication
 import Store
 
-/// What a node finds again after a crash: its hard state, its log, and its newest checkpoint.
+/// The state that survives a crash: the hard state, the log and the newest checkpoint.
 struct NodeDisk {
     var hardState = HardState()
     /// The position before the first of `entries`.
@@ -41,7 +41,7 @@ struct NodeDisk {
         if let hardState = persist.hardState { self.hardState = hardState }
     }
 
-    /// The entries of a range from its beginning, none if they are no longer or not yet in the log.
+    /// Returns a prefix of the entries in `range`, or none if they are not in the log.
     func entries(in range: Range<LogIndex>, maxBytes: Int) -> [Entry] {
         guard range.lowerBound > base.index, range.upperBound <= lastIndex.next, !range.isEmpty else {
             return []
@@ -69,13 +69,14 @@ struct NodeDisk {
         checkpoint = (keyspace, reference)
     }
 
-    /// The replica that starts from this: the checkpoint, the log replayed up to the known commit index, and the rest.
+    /// Restores a replica: loads the checkpoint, replays the log up to the known commit index, and keeps the
+    /// remaining entries.
     mutating func restore(options: Raft.Options, limits: Replica.Limits, seed: UInt64, now: Instant)
         -> Replica
     {
         let position = checkpoint.reference.position
         if term(at: position.index) != position.term {
-            // The snapshot became durable, and the crash came before the log began anew after it.
+            // The node crashed after the snapshot became durable, but before the log was reset.
             precondition(position.index > base.index, "the checkpoint before \(base) is missing")
             base = position
             entries = []

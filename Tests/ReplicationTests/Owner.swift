@@ -1,4 +1,4 @@
-// One replica and a test that plays its owner, its peers and its disk by hand.
+// A harness in which the test acts as one replica's driver, peers and disk.
 import Consensus
 import Primitives
 import Store
@@ -11,7 +11,7 @@ struct Owner {
     var replica: Replica
     var now = Instant(nanoseconds: 1_000_000_000)
     var wall = WallTime(milliseconds: 1_800_000_000_000)
-    /// The last persist that was asked for, and the last one reported back.
+    /// The last persist requested, and the last one completed.
     private var asked: UInt64 = 0
     private var durable: UInt64 = 0
 
@@ -39,7 +39,7 @@ struct Owner {
 
     // MARK: Turns
 
-    /// A turn with these events, and what it brought.
+    /// Runs a turn with these events and returns its effects.
     @discardableResult
     mutating func turn(_ events: [ReplicaEvent]) -> [ReplicaEffect] {
         var effects: [ReplicaEffect] = []
@@ -52,7 +52,7 @@ struct Owner {
     @discardableResult
     mutating func turn(_ events: ReplicaEvent...) -> [ReplicaEffect] { turn(events) }
 
-    /// Everything that was asked for is on disk.
+    /// Completes all pending persists.
     @discardableResult
     mutating func sync() -> [ReplicaEffect] {
         guard durable < asked else { return [] }
@@ -60,7 +60,7 @@ struct Owner {
         return turn(.persisted(sequence: asked))
     }
 
-    /// Time passes, and the replica is woken whenever it is due. Stops the test if it never sleeps.
+    /// Advances time, waking the replica at each deadline. Fails the test on a busy loop.
     mutating func wait(_ span: Instant.Span) -> [ReplicaEffect] {
         let end = now + span
         var effects: [ReplicaEffect] = []
@@ -78,7 +78,7 @@ struct Owner {
 
     // MARK: Peers
 
-    /// What `peer` says in consensus, in the present term unless another is given.
+    /// Returns a Raft message from `peer`, in the current term by default.
     func message(_ body: Message.Body, from peer: NodeID, term: Term? = nil) -> ReplicaEvent {
         .received(
             .consensus(Message(from: peer, to: Self.id, term: term ?? replica.raft.term, body: body)),
@@ -121,7 +121,7 @@ struct Owner {
         #expect(replica.raft.isReady)
     }
 
-    /// The disk of this leader is full, and nobody takes over although they live.
+    /// Fills this leader's disk, while its live peers decline to take over.
     mutating func fill() {
         turn(.storage(isShortOfSpace: true))
         for _ in 0..<25 {
@@ -132,7 +132,7 @@ struct Owner {
         #expect(replica.refusesWrites)
     }
 
-    /// All of this leader's log is on its disk and on node 2's.
+    /// Makes this leader's whole log durable on itself and on node 2.
     @discardableResult
     mutating func commit() -> [ReplicaEffect] {
         var effects = sync()
@@ -147,7 +147,7 @@ struct Owner {
 
     // MARK: Clients
 
-    /// A put of `value` at `key`; the request's id is made of its token.
+    /// Returns a put of `value` at `key`, with a request ID derived from `token`.
     func put(
         _ token: UInt64, _ key: String = "key", _ value: [UInt8] = [1], patience: Instant.Span = .seconds(10),
         mayForward: Bool = true, trace: TraceContext? = nil
@@ -176,14 +176,14 @@ struct Owner {
         .put(key: Array(key.utf8), value: value, guard: nil, returnPrevious: false)
     }
 
-    /// The command of ``put(_:_:_:patience:mayForward:)`` as another node would have encoded it.
+    /// Returns the command of a put as another node would have encoded it.
     func command(_ token: UInt64, _ key: String = "key", _ value: [UInt8] = [1]) -> [UInt8] {
         Command(requestID: Self.request(token), time: wall, operation: Self.operation(key, value)).encode()
     }
 }
 
 extension [ReplicaEffect] {
-    /// Forwarded writes, as the term they name and their tokens.
+    /// The forwarded writes, as their term and tokens.
     var forwards: [(term: UInt64, tokens: [UInt64])] {
         compactMap {
             guard case .send(.forward(let forward), _) = $0 else { return nil }
@@ -192,19 +192,19 @@ extension [ReplicaEffect] {
     }
     /// The tokens of all forwarded writes.
     var forwarded: [UInt64] { forwards.flatMap(\.tokens) }
-    /// Refusals sent to other nodes.
+    /// The rejections sent to other nodes.
     var forwardRefusals: [ForwardRefusal] {
         compactMap { if case .send(.forwardRefused(let refusal), _) = $0 { refusal } else { nil } }
     }
-    /// Tokens of writes that were answered.
+    /// The tokens of applied writes.
     var answered: [UInt64] { compactMap { if case .answered(let token, _, _) = $0 { token } else { nil } } }
-    /// Refused writes.
+    /// The rejected writes.
     var refused: [UInt64: WriteRefusal] {
         reduce(into: [:]) { if case .refused(let token, _, let refusal) = $1 { $0[token] = refusal } }
     }
-    /// Tokens of reads that may be answered.
+    /// The tokens of reads that may be served.
     var readable: [UInt64] { compactMap { if case .readable(let token) = $0 { token } else { nil } } }
-    /// Refused reads.
+    /// The rejected reads.
     var readsRefused: [UInt64: ReadRefusal] {
         reduce(into: [:]) { if case .readRefused(let token, let refusal) = $1 { $0[token] = refusal } }
     }
@@ -212,7 +212,7 @@ extension [ReplicaEffect] {
     var messages: [Message] {
         compactMap { if case .send(.consensus(let message), _) = $0 { message } else { nil } }
     }
-    /// The numbers of read index requests, those included that wait until a new term is on disk.
+    /// The numbers of read index requests, including those that wait for a new term to be durable.
     var questions: [UInt64] {
         let all = flatMap { effect -> [Message] in
             if case .persist(let persist) = effect { persist.thenSend } else { [effect].messages }
@@ -226,14 +226,14 @@ extension [ReplicaEffect] {
             return persist.entries.map(\.payload)
         }
     }
-    /// What a checkpoint was asked for.
+    /// The requested checkpoints.
     var checkpoints: [SnapshotReference] {
         compactMap { if case .checkpoint(_, let reference) = $0 { reference } else { nil } }
     }
 }
 
 extension Owner {
-    /// The only member of its cluster, which leads: everything is committed once it is on disk.
+    /// Returns the leader of a single-node cluster, where entries are committed once they are durable.
     static func alone(limits: Replica.Limits = Replica.Limits(), level: FormatLevel = .newest) -> Owner {
         var limits = limits
         limits.leastLevel = level
@@ -245,7 +245,7 @@ extension Owner {
         return owner
     }
 
-    /// Everything that was asked for reaches the disk, also what that brings.
+    /// Completes all pending persists, including those that they trigger.
     @discardableResult
     mutating func settle() -> [ReplicaEffect] {
         var effects: [ReplicaEffect] = []
@@ -276,7 +276,7 @@ extension Owner {
         GrantLease(LeaseTerms(id: id, timeToLive: Int64(seconds) * 1_000))
     }
 
-    /// Time passes, the replica is woken whenever it is due, and what it writes reaches the disk at once.
+    /// Advances time, waking the replica at each deadline and completing its writes immediately.
     mutating func live(_ span: Instant.Span) -> [ReplicaEffect] {
         let end = now + span
         var effects: [ReplicaEffect] = []

@@ -6,8 +6,8 @@ import Testing
 
 @testable import Replication
 
-/// Whole clusters under load while things go wrong. The seed of a failing run reproduces it:
-/// `PARLEY_SEEDS=17..<18 swift test --filter RandomTests`; more of them search longer.
+/// Runs whole clusters under load and faults. Reproduce a failing run with its seed: `PARLEY_SEEDS=17..<18
+/// swift test --filter RandomTests`. A wider range searches longer.
 struct RandomTests {
     static let seeds: Range<UInt64> = {
         let parts = (ProcessInfo.processInfo.environment["PARLEY_SEEDS"] ?? "").components(separatedBy: "..<")
@@ -57,7 +57,7 @@ struct RandomTests {
         if ProcessInfo.processInfo.environment["PARLEY_SEEDS"] != nil { report(seed, cluster, clients) }
     }
 
-    /// Progress, then agreement, then the truth of every answer.
+    /// Checks progress, then agreement, then the correctness of every response.
     private func finish(_ cluster: Cluster, _ clients: Clients) {
         let isSettled = cluster.run(upTo: .seconds(10)) { clients.open == 0 }
         #expect(isSettled, "requests are open for longer than they may be")
@@ -79,7 +79,7 @@ struct RandomTests {
         for node in cluster.nodes { #expect(node.replica.isIdle, "node \(node.id) holds on to something") }
     }
 
-    /// A leader is found, and all come to the same state.
+    /// Expects that a leader is elected and all nodes converge.
     private func expectAgreement(_ cluster: Cluster) {
         let isEqual = cluster.run(upTo: .seconds(5)) {
             guard let leader = cluster.leader, leader.replica.raft.isReady else { return false }
@@ -100,13 +100,13 @@ struct RandomTests {
         let installs = cluster.nodes.reduce(0) { $0 + $1.installs }
         let checkpoints = cluster.nodes.reduce(0) { $0 + $1.checkpoints }
         print(
-            "seed \(seed): \(cluster.nodes.count) nodes, \(answered) answered, \(refused) refused, \(unknown) unknown,"
-                + " term \(terms), \(checkpoints) checkpoints, \(installs) installs")
+            "seed \(seed): \(cluster.nodes.count) nodes, \(answered) answered, \(refused) refused, "
+                + "\(unknown) unknown, term \(terms), \(checkpoints) checkpoints, \(installs) installs")
     }
 }
 
 extension Replica {
-    /// Whether nobody waits for anything and nothing is held for anybody.
+    /// Whether no requests or proposals are pending.
     var isIdle: Bool {
         writes.isEmpty && writes.bytes == 0 && writes.waiting.isEmpty && writes.toForward.isEmpty
             && proposals.isEmpty && reads.count == 0 && reads.waiting.isEmpty && reads.rounds.isEmpty

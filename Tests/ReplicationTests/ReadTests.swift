@@ -111,7 +111,7 @@ struct ReadTests {
         var owner = Owner()
         owner.follow()
         owner.turn(owner.read(1))
-        // The new term is on disk before anything is said in it.
+        // The new term is durable before any message is sent in it.
         let effects = owner.turn(owner.append([nil], from: NodeID(3), term: Term(2))) + owner.sync()
         let question = try #require(effects.questions.first)
         #expect(owner.turn(answer(owner, question, 2, from: 3)).readable == [1])
@@ -157,7 +157,7 @@ struct ReadTests {
         let term = owner.replica.raft.term.next
         let effects = owner.turn(owner.append([nil], from: NodeID(2), term: term)) + owner.sync()
         #expect(effects.questions.count == 1)
-        // With its question under way it may wait for as long as the client does.
+        // With its request in flight, the read may wait until the client's deadline.
         var refused: [UInt64: ReadRefusal] = [:]
         for _ in 0..<40 {
             owner.turn(owner.message(.heartbeat(Heartbeat(commit: LogIndex(1), round: 0)), from: NodeID(2)))

@@ -42,7 +42,7 @@ struct CurrencyTests {
         owner.follow()
         let heard = owner.now
         _ = owner.wait(.milliseconds(100))
-        // Entries from 51 on, which don't fit, and a commit index of 60.
+        // Entries from 51 on, which don't match the log, and a commit index of 60.
         let previous = LogPosition(index: LogIndex(50), term: Term(1))
         let append = Append(previous: previous, entries: [], commit: LogIndex(60))
         owner.turn(owner.message(.append(append), from: NodeID(2)))
@@ -144,7 +144,7 @@ struct CheckpointTests {
         #expect(write(&owner, bytes: 300).checkpoints.isEmpty)
         #expect(write(&owner, bytes: 300).checkpoints.isEmpty)
         let first = try #require(write(&owner, bytes: 400).checkpoints.first)
-        // What counts is the log; what the checkpoint holds is what was applied by then.
+        // The log's size triggers the checkpoint, which contains the state applied by then.
         #expect(first.position == LogPosition(index: LogIndex(3), term: owner.replica.raft.term))
         #expect(write(&owner, bytes: 2_000).checkpoints.isEmpty)
         #expect(owner.turn(.checkpointWritten(first, firstIndex: LogIndex(1))).checkpoints.count == 1)
@@ -246,7 +246,7 @@ struct SnapshotTests {
         var owner = Owner()
         owner.follow(term: 5)
         owner.turn(owner.put(1))
-        // The log of this node is empty of what the leader has: its first entry was of another history.
+        // This node's log shares nothing with the leader's: its first entry is from another history.
         let (keyspace, reference) = snapshot(through: 40, term: 3)
         var effects = owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2), term: Term(5)))
         effects += owner.turn(.snapshotLoaded(keyspace, reference))
@@ -258,7 +258,7 @@ struct SnapshotTests {
         owner.follow()
         let (keyspace, reference) = snapshot(through: 4, term: 1)
         owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2)))
-        // While it is fetched, the entries come after all, but are not known to be committed.
+        // The entries arrive during the fetch, but are not known to be committed.
         let commands = (102...106).map { owner.command(UInt64($0)) }
         owner.turn(owner.append(commands, from: NodeID(2), term: Term(1), commit: LogIndex(1)))
         owner.turn(.snapshotLoaded(keyspace, reference))

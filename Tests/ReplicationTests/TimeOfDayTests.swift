@@ -5,11 +5,11 @@ import Testing
 
 @testable import Replication
 
-/// What is due at a time of day, while clocks are set and nodes are down.
+/// Tests wall-clock timers while clocks are set and nodes are down.
 struct TimeOfDayTests {
     private static let hours: Int64 = 7_200_000
 
-    /// Adds a task for so many milliseconds after what the clock shows, or should show.
+    /// Adds a task that starts at this wall-clock time, in milliseconds.
     private func add(_ owner: inout Owner, at time: Int64, token: UInt64 = 1) {
         var task = NewTask(kind: "noon")
         task.start = .at(WallTime(milliseconds: time))
@@ -21,7 +21,7 @@ struct TimeOfDayTests {
         owner.settle()
     }
 
-    /// Time passes by both clocks, in steps of 100 ms.
+    /// Advances both clocks in steps of 100 ms.
     private func live(_ owner: inout Owner, milliseconds: Int) {
         for _ in 0..<milliseconds / 100 {
             owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 100)
@@ -37,7 +37,7 @@ struct TimeOfDayTests {
         var owner = Owner.alone()
         add(&owner, at: owner.wall.milliseconds + 18_000)
         live(&owner, milliseconds: 2_000)
-        // It was down for 12 s, of which its timers know nothing.
+        // The node was down for 12 s, which its timers did not measure.
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 12_000)
         owner.replica.measureTimers(at: owner.now)
         live(&owner, milliseconds: 3_800)

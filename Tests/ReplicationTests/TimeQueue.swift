@@ -1,6 +1,6 @@
 import Primitives
 
-/// What is to happen when, in the order of time and then of arrival: a binary heap.
+/// A binary heap of events, ordered by time and then by insertion.
 struct TimeQueue<Item> {
     private var slots: [(time: Instant, order: UInt64, item: Item)] = []
     private var added: UInt64 = 0

@@ -8,7 +8,7 @@ struct TimerQueueTests {
 
     private func at(_ milliseconds: Int) -> Instant { start + .milliseconds(milliseconds) }
 
-    /// A queue in which timer n runs out after so many milliseconds.
+    /// Returns a queue of timers with these durations in milliseconds.
     private func queue(_ durations: [Int]) -> TimerQueue {
         var queue = TimerQueue()
         for (number, duration) in durations.enumerated() {

@@ -6,7 +6,7 @@ import Testing
 @testable import Replication
 
 extension [ReplicaEffect] {
-    /// What is said about timers in entries that go into the log.
+    /// The timer commands in the appended entries.
     var timerCommands: [TimerCommand] {
         appended.compactMap { payload in
             guard case .coordinate(.timers(let command)) = (try? Command(decoding: payload))?.operation else {
@@ -19,7 +19,7 @@ extension [ReplicaEffect] {
     var firings: [[UInt64]] {
         timerCommands.compactMap { if case .fire(_, let numbers) = $0 { numbers } else { nil } }
     }
-    /// What is recorded to be left of timers, command by command.
+    /// The recorded remaining times, command by command.
     var notes: [[TimerCommand.TimeLeft]] {
         timerCommands.compactMap { if case .elapsed(_, let left) = $0 { left } else { nil } }
     }
@@ -54,7 +54,7 @@ struct LeaderTimerTests {
         owner.grant("early", seconds: 3)
         owner.grant("late", seconds: 3)
         owner.now = owner.now + .milliseconds(2_999)
-        // Not on disk yet, so not applied, when the time is over.
+        // The renewal is not yet durable, and so not applied, when the lease expires.
         owner.turn(owner.lease(1, RenewLease(id: "early", timeToLive: nil)))
         owner.now = owner.now + .milliseconds(1)
         #expect(owner.turn(.timeout).firings.count == 1)
@@ -252,7 +252,7 @@ struct ClusterTimerTests {
             #expect(isGranted)
         }
 
-        /// When the lease has ended on some node that is up.
+        /// Returns when the lease has ended on some running node.
         func awaitEnd(of id: String, upTo limit: Instant.Span) -> Instant? {
             let hasEnded = cluster.run(upTo: limit) {
                 cluster.nodes.contains {
@@ -319,7 +319,7 @@ struct ClusterTimerTests {
         fixture.grant("a", seconds: 10)
         let old = fixture.leader
         fixture.cluster.run(for: .milliseconds(9_900))
-        // It has the lease in its hands, and renews it for nobody: its firing can't be committed.
+        // The isolated leader sees the lease expire, but can't commit its firing.
         fixture.cluster.isolate(old.id)
         fixture.cluster.run(for: .milliseconds(200))
         #expect(old.replica.raft.role == .leader && !old.replica.timing.firing.isEmpty)
@@ -328,10 +328,10 @@ struct ClusterTimerTests {
         }
         #expect(isElected)
         let leader = try #require(fixture.cluster.nodes.first { $0 !== old && $0.replica.timing.term != nil })
-        // The new leader, by whose clock the time is over too, ends it; the old one has ended nothing.
+        // The lease has also expired by the new leader's clock, so that leader ends it. The old one has not.
         #expect(fixture.awaitEnd(of: "a", upTo: .seconds(5)) != nil)
         #expect(leader.replica.keyspace.lease("a") == nil && old.replica.keyspace.lease("a") != nil)
-        // Under the new leader there is another one with the same name, which the old firing does not hit.
+        // A new lease with the same name is not affected by the old firing.
         fixture.cluster.post(
             .write(
                 Write(
@@ -428,7 +428,7 @@ struct ClusterTimerTests {
         #expect(isThere)
         let deadline = try #require(fixture.deadline(of: "a", on: late))
         #expect(deadline >= begin + .seconds(30) && deadline <= fixture.cluster.now + .seconds(30))
-        // It becomes the leader, and the lease ends in its time.
+        // It becomes the leader, and the lease expires on time.
         fixture.cluster.run(for: .seconds(1))
         let isLeader = fixture.cluster.run(upTo: .seconds(20)) {
             if fixture.leader !== late, fixture.leader.replica.raft.transferTarget == nil {

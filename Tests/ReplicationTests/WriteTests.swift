@@ -140,7 +140,7 @@ struct LeaderWriteTests {
         #expect(owner.turn(owner.put(1)).refused.isEmpty)
         var effects = owner.turn(owner.append([nil], from: NodeID(2), term: term.next))
         #expect(effects.forwarded == [1])
-        // It takes writes for the leader from now on, and does not take the office back.
+        // From now on it forwards writes, and does not take leadership back.
         #expect(owner.turn(owner.put(2)).forwarded == [2])
         effects = owner.turn(owner.message(.timeoutNow, from: NodeID(2)))
         #expect(owner.replica.raft.role == .follower)
@@ -168,7 +168,7 @@ struct LeaderWriteTests {
         owner.lead()
         #expect(owner.turn(owner.put(1), owner.put(2), owner.put(3)).refused == [3: .overloaded])
         #expect(owner.commit().answered == [1, 2])
-        // The node's own take no client's place, and find one beside theirs.
+        // Internal writes don't count against the client limit, and are accepted when it is reached.
         var own = Write(
             token: 4, requestID: Owner.request(4), operation: .compact(.zero),
             deadline: owner.now + .seconds(9))
@@ -396,7 +396,7 @@ struct FollowerWriteTests {
         owner.turn(owner.put(1))
         let again = owner.turn(owner.append([nil], from: NodeID(3), term: Term(2))) + owner.wait(.zero)
         #expect(again.forwarded == [1])
-        // The first time, in term 1, was lost. Of the second, in term 2, this says nothing.
+        // The first attempt, in term 1, was lost. That says nothing about the second, in term 2.
         let effects = owner.turn(.undelivered([Owner.request(1)])) + owner.wait(.milliseconds(100))
         #expect(effects.forwarded.isEmpty)
         #expect(owner.turn(owner.append([owner.command(1)], from: NodeID(3), term: Term(2))).answered == [1])

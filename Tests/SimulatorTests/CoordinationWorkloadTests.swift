@@ -5,7 +5,7 @@ import Testing
 
 @testable import Simulator
 
-/// What clients ask about leases, locks, queues and outcomes.
+/// The simulated clients' requests for leases, locks, queues and outcomes.
 struct CoordinationWorkloadTests {
     private func plan(share: Int) -> CoordinationPlan {
         var plan = CoordinationPlan()
@@ -15,7 +15,7 @@ struct CoordinationWorkloadTests {
 
     @Test func `a client asks for all of it, under few names, as often as is planned`() throws {
         var client = CoordinationClient(client: 3, plan: plan(share: 200), seed: 1)
-        // It needs a token to write behind fences.
+        // The client needs a token for fenced writes.
         let request = SeatRequest(SeatName(.lock, "k0"), owner: "a")
         let acquire = CoordinationClient.Asked(operation: .act(AcquireLock(request)))
         var script = CoordinationScript()

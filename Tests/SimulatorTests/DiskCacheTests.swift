@@ -3,7 +3,7 @@ import Simulator
 import Testing
 import WAL
 
-/// Cache and platter: what is shown, what is durable, and what goes with the process.
+/// The page cache and durable storage: what is visible, what is durable, and what is lost with the process.
 @Suite struct DiskCacheTests {
     @Test func `bytes are durable after a sync, names after one of the folder`() throws {
         let disk = SimulatedDisk(seed: 1, folders: ["/data"])
@@ -74,7 +74,7 @@ import WAL
         var buffer = [UInt8](repeating: 0, count: 5000)
         #expect(try disk.read(file, at: 0, into: &buffer) == 4096)
         #expect(try disk.read(other, at: 0, into: &buffer) == 1)
-        // Places in the table of files are used again, but never one that a handle stands for.
+        // File table slots are reused, but never while a handle refers to them.
         let next = try disk.make("/data/c", [3])
         #expect(try disk.read(file, at: 0, into: &buffer) == 4096)
         disk.close(file)
@@ -108,7 +108,7 @@ import WAL
         var random = SeededGenerator(seed: 1)
         disk.crash(using: &random, power: false)
         let third = try disk.lock("/data/lock")
-        // What is left of the dead process gives its handles back late; that must not take ours.
+        // A late close of the dead process's handles must not release ours.
         disk.close(second)
         #expect(errorCode { () throws(DiskError) in _ = try disk.lock("/data/lock") } == DiskError.wouldBlock)
         #expect(disk.openFiles == 1)
@@ -148,7 +148,7 @@ import WAL
     }
 }
 
-/// A disk as plain as possible: whole files, copied at every sync.
+/// A minimal reference disk that copies whole files on every sync.
 private struct PlainDisk {
     struct File {
         var cached: [UInt8] = []

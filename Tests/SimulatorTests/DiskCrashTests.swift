@@ -3,7 +3,7 @@ import Simulator
 import Testing
 import WAL
 
-/// What a power failure may do, and what it may not.
+/// The permitted and forbidden effects of a power failure.
 @Suite struct DiskCrashTests {
     private func afterCrash(_ disk: SimulatedDisk, _ seed: UInt64) -> SimulatedDisk {
         var random = SeededGenerator(seed: seed)
@@ -12,7 +12,7 @@ import WAL
 
     @Test func `each unsynced sector is kept, lost or garbled by itself; a synced one stays`() throws {
         let (disk, file) = diskWithFile()
-        // Sectors 1 to 4 are written; of the last one the first byte.
+        // Write sectors 1 to 3 and the first byte of sector 4.
         try disk.write(patternBytes(3 * sectorBytes + 1, 9), to: file, at: sectorBytes)
         let (old, new) = (patternBytes(4096), disk.contents("/data/a.log") ?? [])
         var outcomes: Set<String> = []
@@ -74,8 +74,8 @@ import WAL
         }
         #expect(sizes[4096, default: 0] > 50 && sizes[10_000, default: 0] > 50)
         #expect(sizes.count > 10 && sizes.keys.allSatisfy { (4096...10_000).contains($0) })
-        // Of a file that was emptied and written again, the old bytes may come back; what wasn't written
-        // anew comes back as it was.
+        // A file that was truncated and rewritten may revert to its old bytes. Bytes that were not rewritten
+        // come back unchanged.
         _ = try disk.create("/data/a.log")
         try disk.write(patternBytes(100, 8), to: file, at: 0)
         var isOld = 0
@@ -106,7 +106,7 @@ import WAL
         for seed in 0..<UInt64(50) {
             let after = afterCrash(disk, seed)
             #expect(after.paths() == ["/data/d"] || after.paths() == ["/data/c", "/data/d"])
-            // In one step: there is always one, and never a mixture.
+            // The rename is atomic: the file always exists and is never a mixture.
             #expect(after.contents("/data/d") == (after.paths().count == 1 ? [1] : []))
         }
     }
@@ -195,7 +195,7 @@ import WAL
         #expect(losses.sectorsKept + losses.sectorsLost + losses.sectorsGarbled <= 500)
     }
 
-    // MARK: - Death inside an operation
+    // MARK: - Crashes during an operation
 
     @Test func `a write at which the process dies is done up to some byte`() throws {
         var counts: Set<Int> = []

@@ -3,7 +3,7 @@ import Simulator
 import Testing
 import WAL
 
-/// Every fault does what it says, and is told of.
+/// Each disk fault has its documented effect and is reported.
 @Suite struct DiskFaultTests {
     private func expectOnly(_ fault: DiskFault, _ disk: SimulatedDisk, count: Int = 1) {
         for each in DiskFault.allCases {
@@ -28,7 +28,7 @@ import WAL
     @Test func `a stale read shows what was there before the last sync`() throws {
         let (disk, file) = diskWithFile()
         disk.inject(.staleRead)
-        // Nothing older is known yet: the fault waits.
+        // There is no older content yet, so the fault stays pending.
         #expect(try disk.read("/data/a.log") == patternBytes(4096))
         try disk.write(patternBytes(1000, 9), to: file, at: 600)
         try disk.sync(file)
@@ -115,7 +115,7 @@ import WAL
         #expect(disk.fork().contents("/data/a.log") == wanted)
         var random = SeededGenerator(seed: 1)
         for _ in 0..<50 { #expect(disk.fork(using: &random).contents("/data/a.log") == wanted) }
-        // Settling shows what the platter has.
+        // Settling reveals the durable content.
         try disk.settle(file)
         #expect(disk.contents("/data/a.log") == wanted)
         #expect(DiskFault.lostWrite.isSilent)
@@ -171,13 +171,13 @@ import WAL
             let durable = disk.fork().contents("/data/a.log") ?? []
             let isThere = (0..<2).map { durable[$0 * sectorBytes] == patternBytes(1024, 9)[$0 * sectorBytes] }
             survivors.insert((isThere[0] ? 1 : 0) + (isThere[1] ? 2 : 0))
-            // Whatever is written anew is synced.
+            // Rewritten data is synced.
             try disk.write(patternBytes(1024, 7), to: file, at: 0)
             try disk.sync(file)
             #expect(disk.fork().contents("/data/a.log")?.prefix(1024) == patternBytes(1024, 7)[...])
             expectOnly(.syncErrorKept, disk)
         }
-        // Never everything: an error that loses nothing would prove nothing.
+        // Never both, because an error that loses nothing would test nothing.
         #expect(survivors == [0, 1, 2])
     }
 
@@ -239,8 +239,8 @@ import WAL
         for seed in 0..<UInt64(64) {
             let (disk, _) = diskWithFile(seed: seed)
             disk.put("/data/b.spare", [2])
-            // Of a file that gets two names one after the other, the failed sync may keep the later change
-            // alone; the same of a name that two files get.
+            // If a file is renamed twice, a failed sync may keep only the later change. The same applies to a
+            // name given to two files in turn.
             try disk.rename("/data/b.spare", to: "/data/b.tmp")
             try disk.rename("/data/b.tmp", to: "/data/b.log")
             try disk.make("/data/c", [3])

@@ -4,7 +4,7 @@ import Simulator
 import Testing
 import WAL
 
-/// A node's files on the simulated disk: folder, log and checkpoints, through crashes and faults.
+/// A node's data directory, log and checkpoints on the simulated disk, under crashes and faults.
 @Suite struct DiskLogTests {
     static let identity = FolderIdentity(
         cluster: ClusterID(7), node: NodeID(1), nodeName: "n1", group: .first, salt: 0x5eed)
@@ -27,7 +27,7 @@ import WAL
                 var random = SeededGenerator(seed: UInt64(operation) << 8 | seed)
                 disk.die(after: operation)
                 var life = Life()
-                // Again and again, until a life sees its end.
+                // Restart until one run completes.
                 while true {
                     do {
                         try life.run(disk)
@@ -104,7 +104,7 @@ import WAL
             }
         }
         #expect(endings + silent == 90)
-        // What the caller is told of, it doesn't ignore.
+        // The caller does not ignore reported errors.
         let isTold = [.writeError, .syncErrorKept, .syncErrorReverted, .syncNoSpace, .folderSyncError]
             .contains(fault)
         if isTold { #expect(endings >= 15) }
@@ -166,21 +166,22 @@ import WAL
     }
 }
 
-/// An acknowledged entry is not there.
+/// An acknowledged entry is missing.
 private struct Lost: Error {}
 
-/// What a node does to its disk in a life: set the folder up or open it, recover, append and sync, write
-/// checkpoints, cut the log, prepare spares. Goes on where the last life ended.
+/// The disk activity of one process: create or open the directory, recover, append and sync, write
+/// checkpoints, compact the log and prepare spares. It resumes where the previous process stopped.
 private struct Life {
-    /// Entries that were synced.
+    /// The number of synced entries.
     var acknowledged = 0
-    /// The newest checkpoint that was finished.
+    /// The newest completed checkpoint.
     var checkpoint = 0
-    /// How far to go.
+    /// The number of entries to reach.
     var target = 30
-    /// Whether to look at a fork after each sync.
+    /// Whether to check a fork of the disk after each sync.
     var forks = false
-    /// Whether the disk may have lost what it acknowledged: then a shorter log is no error, a wrong one is.
+    /// Whether the disk may have lost acknowledged data. If so, a shorter log is acceptable but a corrupt one
+    /// is not.
     var mayForget = false
     var checks = 0
 
@@ -234,7 +235,7 @@ private struct Life {
         if present.count == 2 { try log.cut(below: present[1].position.index.next) }
     }
 
-    /// Everything that was acknowledged is there and right, and nothing that was never appended.
+    /// Checks that all acknowledged entries are present and correct, and that none was invented.
     private func verify(
         _ log: borrowing WriteAheadLog<SimulatedDisk>, _ store: CheckpointStore<SimulatedDisk>
     ) throws {
@@ -254,11 +255,11 @@ private struct Life {
             let wanted = patternBytes(700, Int(each.position.index.rawValue))
             guard found == wanted + wanted + wanted else { throw Lost() }
         }
-        // The log begins no later than the oldest checkpoint ends, so that nothing is missing between them.
+        // There must be no gap between the oldest checkpoint and the start of the log.
         guard Int(first.rawValue) <= Int(present.last?.position.index.rawValue ?? 0) + 1 else { throw Lost() }
     }
 
-    /// Demands that all is there, on a disk without this process.
+    /// Checks that nothing is missing, using a fork of the disk.
     func check(_ disk: SimulatedDisk) throws {
         let disk = disk.fork()
         let log = try WriteAheadLog(

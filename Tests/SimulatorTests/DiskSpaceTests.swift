@@ -3,7 +3,7 @@ import Simulator
 import Testing
 import WAL
 
-/// Space and time.
+/// Disk capacity and latency.
 @Suite struct DiskSpaceTests {
     @Test func `a full disk refuses what needs space, and takes the rest`() throws {
         let (disk, file) = diskWithFile()
@@ -25,7 +25,7 @@ import WAL
         disk.capacity = 12_288
         try disk.write([1], to: file, at: 8192)
         #expect(disk.usedBytes == 12_288)
-        // Less than is used already: nothing grows, but nothing is lost.
+        // With capacity below current usage, files cannot grow but nothing is lost.
         disk.capacity = 4096
         #expect(disk.freeBytes == 0)
         try disk.write([1], to: file, at: 0)

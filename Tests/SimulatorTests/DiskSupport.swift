@@ -8,7 +8,7 @@ func patternBytes(_ count: Int, _ number: Int = 1) -> [UInt8] {
 }
 
 extension SimulatedDisk {
-    /// Bytes from the cache, through a handle of its own.
+    /// Reads bytes from the cache through a temporary handle.
     func read(_ path: String, at offset: Int = 0, count: Int = 1 << 20) throws(DiskError) -> [UInt8] {
         let file = try open(path)
         defer { close(file) }
@@ -36,7 +36,7 @@ func errorCode(_ body: () throws(DiskError) -> Void) -> Int32? {
     }
 }
 
-/// A disk with the folder `/data` and in it the file `/data/a.log` of eight sectors, all durable.
+/// Returns a disk with a durable eight-sector file at `/data/a.log`.
 func diskWithFile(seed: UInt64 = 1) -> (disk: SimulatedDisk, file: DiskFile) {
     let disk = SimulatedDisk(seed: seed, folders: ["/data"])
     disk.put("/data/a.log", patternBytes(4096))

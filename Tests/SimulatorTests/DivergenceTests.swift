@@ -5,7 +5,7 @@ import Testing
 @testable import Simulator
 
 @Suite struct DivergenceTests {
-    /// Changes a node's state in the middle of a run, without telling the invariants.
+    /// Corrupts a node's state during a run without notifying the invariants.
     private final class Vandal: Observer {
         private var hasActed = false
 

@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test func `what an observer finds is made smaller`() {
-        // Somebody takes it for a violation that a node dies by a power cut while a client waits.
+        // A fake invariant that fails when a node loses power while a client is waiting.
         final class Alarm: Observer {
             func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
                 guard case .died(let node, .power) = step.what else { return }

@@ -5,19 +5,19 @@ import WAL
 
 @testable import Simulator
 
-/// Runs that failed because of a bug of the product. A seed means something else as soon as anything is drawn
-/// differently, so what made it fail is written out: the limits, the links and the faults. Only small delays
-/// are still drawn, so each story is run with some seeds; and each tells which rare state it must come into,
-/// lest it passes because nothing happens any more.
+/// Regression tests for runs that exposed product bugs. A seed changes meaning whenever random generation
+/// changes, so each scenario spells out its limits, links and faults. Only small delays remain random, so it
+/// runs with several seeds. Each also names a coverage mark that it must reach, so that it cannot pass
+/// vacuously.
 @Suite struct FoundSeeds {
     struct Story: Sendable, CustomTestStringConvertible {
-        /// Where it was found, and what was wrong.
+        /// Where the bug was found and what it was.
         let testDescription: String
         let seeds: ClosedRange<UInt64>
         let make: @Sendable (inout Plan) -> Void
-        /// What must have happened in one of the runs.
+        /// The coverage mark that at least one run must reach.
         let mark: Mark
-        /// The end of the slowest run.
+        /// The time by which every run must end.
         var latest = Instant.zero + .seconds(60)
     }
 

@@ -11,7 +11,7 @@ import Testing
 struct CoordinationScript {
     private var keyspace = Keyspace()
     private(set) var index = LogIndex.zero
-    /// What the clock of the leader shows.
+    /// The leader's wall-clock time.
     var time = WallTime(milliseconds: 0)
 
     mutating func apply(_ operation: Store.Operation, once: OnceKey? = nil) throws -> StoreGhost.Applied {
@@ -29,7 +29,7 @@ struct CoordinationScript {
     }
 }
 
-/// The promises about leases, locks, queues and outcomes, each broken on purpose.
+/// Deliberately violates each invariant about leases, locks, queues and outcomes.
 struct InvariantCoordinationTests {
     private let lock = SeatName(.lock, "k")
 
@@ -44,7 +44,7 @@ struct InvariantCoordinationTests {
             index: LogIndex(index), term: Term(1), kind: .command, payload: command.encode())
     }
 
-    /// A lease of a second is granted in entry 2, and its timer fires in entry 3, after so many milliseconds.
+    /// Grants a one-second lease in entry 2 and fires its timer in entry 3, after the given delay.
     private func expire(after milliseconds: Int, _ listener: any FactListener) throws -> Scene {
         let scene = try Scene(listener)
         try scene.elect(0, term: 1)
@@ -89,11 +89,11 @@ struct InvariantCoordinationTests {
         try judge(first, invariant)
         try judge(try script.apply(acquire("w", .write, wait: 1_000)), invariant)
         var last = try script.apply(acquire("b", .read, wait: 1_000))
-        // As if the reader had been let in past the writer.
+        // Pretend that the reader skipped ahead of the writer.
         let good = try #require(last.coordination)
         last.coordination?.seats[0].waiters.removeLast()
         expectViolation("I42") { try judge(last, invariant) }
-        // As if the first holder had been let in a second time, with the same token.
+        // Pretend that the first holder was granted the lock again with the same token.
         let other = HoldersByTheRules()
         try judge(first, other)
         let token = try #require(first.coordination?.seats[0].holders.first?.token)

@@ -8,7 +8,7 @@ import WAL
 
 @testable import Simulator
 
-/// Each promise about disks and bounds, kept and broken; with the product's own log on a simulated disk.
+/// Satisfies and violates each invariant about disks and bounds, using the real log on a simulated disk.
 struct InvariantDiskTests {
     private func settings(_ place: Int) -> RestoreSettings {
         var settings = RestoreSettings(
@@ -18,7 +18,7 @@ struct InvariantDiskTests {
         return settings
     }
 
-    /// Three nodes with disks, on which everything that the scene takes for durable is, if `isHonest`.
+    /// Returns three nodes with disks. If `isHonest`, everything reported as durable really is.
     private func scene(_ invariant: any FactListener, isHonest: Bool) throws -> Scene {
         let scene = try Scene(invariant)
         try scene.elect(0, term: 1)
@@ -71,7 +71,7 @@ struct InvariantDiskTests {
             let log = scene.chronicle.recall(base: .origin, upTo: LogIndex(last)) { _ in Term(1) }
             try scene.chronicle.starts(node, state, log: log)
         }
-        // Any part of what was on its way may be there.
+        // Any prefix of the writes in flight may survive.
         for last in 2...4 { try start(upTo: UInt64(last)) }
         expectViolation("I44") { try start(upTo: 1) }
         expectViolation("I44") { try start(upTo: 2, vote: nil) }

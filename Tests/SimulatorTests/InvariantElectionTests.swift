@@ -4,7 +4,7 @@ import Testing
 @testable import Consensus
 @testable import Simulator
 
-/// Each promise about elections, kept and broken.
+/// Satisfies and violates each election invariant.
 struct InvariantElectionTests {
     private func grant(_ from: Int, _ to: Int, _ term: UInt64, isPreVote: Bool = false) -> Fact {
         .sent(

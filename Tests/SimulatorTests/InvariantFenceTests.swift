@@ -7,8 +7,7 @@ import Testing
 
 @testable import Simulator
 
-/// The promises about fences, barriers, and requests that are sent again while they wait, each broken on
-/// purpose.
+/// Deliberately violates each invariant about fences, barriers, and retries of waiting requests.
 struct InvariantFenceTests {
     private let lock = SeatName(.lock, "k")
     private let put = Store.Operation.put(
@@ -61,7 +60,7 @@ struct InvariantFenceTests {
         refused.outcome = .refused(.fenceStale(old, current: old.token))
         expectViolation("I43") { try judge(refused, first.state) }
         try judge(try script.apply(release(old.token)), nil)
-        // Nobody holds it now: the write is refused all the same.
+        // The write is rejected even though the lock is now free.
         let late = try script.apply(.fenced([old], put))
         #expect(late.outcome == .refused(.fenceStale(old, current: nil)))
         try judge(late, good.state)

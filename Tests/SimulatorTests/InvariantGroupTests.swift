@@ -5,9 +5,10 @@ import Testing
 
 @testable import Simulator
 
-/// The promises about groups, jobs and schedules, and about what clients think to hold, each broken on purpose.
+/// Deliberately violates each invariant about groups, jobs, schedules, and the locks that clients believe
+/// they hold.
 struct InvariantGroupTests {
-    /// Members of a group with four partitions, and what a judge hears of them.
+    /// The members of a four-partition group, with the invariant that observes them.
     private struct Members {
         let invariant = PartitionsHaveOneWorker()
         let scene: Scene
@@ -22,7 +23,7 @@ struct InvariantGroupTests {
                 })
         }
 
-        /// A client asks for something, and is told what came of it a millisecond later.
+        /// Sends a request and delivers its response a millisecond later.
         @discardableResult mutating func ask(_ action: any Action) throws -> GroupOutcome? {
             var record = OperationRecord(
                 number: 0, client: 0, node: 0,
@@ -64,7 +65,7 @@ struct InvariantGroupTests {
         var members = try Members()
         _ = try members.join("a")
         members.now = members.now + .milliseconds(milliseconds)
-        // The store lets it go, as if the member had said so: nobody has heard that from it.
+        // The store removes the member without the member's knowledge.
         _ = try members.script.apply(.act(LeaveGroup { ($0.group, $0.worker) = ("g", "a") }))
         if isEarly {
             expectViolation("I54") { _ = try members.join("b") }
@@ -96,7 +97,7 @@ struct InvariantGroupTests {
         }
         let token = try campaign("a")
         now = now + .milliseconds(milliseconds)
-        // The store lets it go, and nobody has heard that from its holder.
+        // The store releases the leadership without the holder's knowledge.
         _ = try script.apply(.act(ReleaseLock(office, token: token)))
         if isEarly {
             expectViolation("I57") { _ = try campaign("b") }
@@ -153,7 +154,7 @@ struct InvariantGroupTests {
         expectViolation("I56") { try judge(early) }
         try judge(made)
         try judge(fired)
-        // The next minute has not come, though something is said to have been added.
+        // Pretend that a task was added before the next minute.
         var twice = fired
         twice.coordination?.work?.schedules[0] = try #require(made.coordination?.work?.schedules.first)
         expectViolation("I56") { try judge(twice) }

@@ -5,7 +5,7 @@ import Testing
 @testable import Consensus
 @testable import Simulator
 
-/// Each promise about logs and commitment, kept and broken.
+/// Satisfies and violates each invariant about logs and commitment.
 struct InvariantLogTests {
     private func acknowledgement(_ from: Int, _ to: Int, _ term: UInt64, upTo index: UInt64) -> Message {
         message(
@@ -79,7 +79,7 @@ struct InvariantLogTests {
         try scene.elect(0, term: 1)
         try scene.commit([entry(1, 1), put(2, 1, request: 1)], by: 0)
         expectViolation("I14") { try scene.turn(1, entries: [entry(2, 2)]) }
-        // Committed, but this node has not heard of it.
+        // The entry is committed, but this node does not know that.
         let other = try Scene(CommittedStays())
         try other.elect(0, term: 1)
         try other.turn(1, entries: [entry(1, 1)])

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Simulator
 
-/// Promises about members that come and go, broken on purpose.
+/// Deliberately violates each membership invariant.
 struct InvariantMemberTests {
     private func change(_ index: UInt64, _ voters: [UInt64], outgoing: [UInt64] = []) -> Entry {
         let next = Configuration(voters: voters.map { NodeID($0) }, outgoing: outgoing.map { NodeID($0) })

@@ -7,7 +7,7 @@ import Testing
 
 @testable import Simulator
 
-/// Each promise about the store, writes, reads and snapshots, kept and broken.
+/// Satisfies and violates each invariant about the store, writes, reads and snapshots.
 struct InvariantStoreTests {
     private let request = RequestID(high: 0, low: 1)
 
@@ -19,7 +19,7 @@ struct InvariantStoreTests {
         return scene
     }
 
-    /// The state of a store in which something else was done.
+    /// Returns a keyspace with a different history.
     private func otherKeyspace() -> Keyspace {
         var keyspace = Keyspace()
         keyspace.skip(index: LogIndex(1), term: Term(1))
@@ -206,7 +206,7 @@ struct InvariantStoreTests {
         }
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     @Test func `answers: a write answered that is not committed, or with another outcome`() throws {
         let scene = try scene(TrueAnswers())

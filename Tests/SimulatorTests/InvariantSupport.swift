@@ -1,4 +1,4 @@
-// A made-up cluster: what happens to it is what a test says. So each promise can be broken on purpose.
+// A scripted cluster, which lets tests violate each invariant deliberately.
 
 import Consensus
 import NodeCore
@@ -9,7 +9,7 @@ import Testing
 
 @testable import Simulator
 
-/// Nodes that say what a test wants them to say.
+/// Nodes whose state the test sets.
 final class ScriptedNodes: NodeSource {
     var keyspaces: [Int: Keyspace] = [:]
     var peers: [Int: [PeerView]] = [:]
@@ -31,7 +31,7 @@ final class ScriptedNodes: NodeSource {
     func machine(of node: Int) -> (disk: SimulatedDisk, settings: RestoreSettings)? { machines[node] }
 }
 
-/// A chronicle in which a test writes.
+/// Cluster observations that a test drives.
 final class Scene {
     let source: ScriptedNodes
     let chronicle: Chronicle
@@ -46,7 +46,7 @@ final class Scene {
 
     func node(_ place: Int) -> NodeGhost { chronicle.nodes[place] }
 
-    /// A turn of a node: what it hears, what it persists, what it is afterwards, and what it says.
+    /// Plays one turn of a node: its inputs, persists, resulting state and outputs.
     func turn(
         _ place: Int, hears: [Fact] = [], term: UInt64? = nil, vote: UInt64? = nil,
         resetTo: LogPosition? = nil,
@@ -78,10 +78,10 @@ final class Scene {
         try chronicle.tell(.turned, .turned(place))
     }
 
-    /// Everything that a node has asked to persist is durable.
+    /// Makes all of a node's pending persists durable.
     func sync(_ place: Int) throws { try chronicle.becomesDurable(node(place), upTo: sequence) }
 
-    /// A node is elected by all, and puts its opening entry in its log.
+    /// Elects a node unanimously and appends its no-op entry.
     func elect(_ place: Int, term: UInt64) throws {
         for node in chronicle.nodes.indices {
             try turn(node, hears: hearsRequest(node, place, term), term: term, vote: UInt64(place) + 1) {
@@ -105,7 +105,7 @@ final class Scene {
         ]
     }
 
-    /// Entries are durable on all nodes, committed and applied by all, by the leader first.
+    /// Makes entries durable, committed and applied on all nodes, starting with the leader.
     func commit(_ entries: [Entry], by leader: Int) throws {
         guard let last = entries.last else { return }
         for node in chronicle.nodes.indices {
@@ -130,7 +130,7 @@ final class Scene {
 }
 
 extension Fact {
-    /// The kind under which it is told.
+    /// The kind under which the event is delivered.
     var kind: FactKinds {
         switch self {
         case .started: .started
@@ -166,7 +166,7 @@ extension Fact {
     }
 }
 
-// MARK: - Things to say
+// MARK: - Messages and entries
 
 func message(_ from: Int, _ to: Int, _ term: UInt64, _ body: Message.Body) -> Message {
     Message(from: NodeID(UInt64(from) + 1), to: NodeID(UInt64(to) + 1), term: Term(term), body: body)
@@ -176,12 +176,12 @@ func position(_ index: UInt64, _ term: UInt64) -> LogPosition {
     LogPosition(index: LogIndex(index), term: Term(term))
 }
 
-/// An opening entry.
+/// Returns a no-op entry.
 func entry(_ index: UInt64, _ term: UInt64) -> Entry {
     Entry(index: LogIndex(index), term: Term(term), kind: .noop, payload: [])
 }
 
-/// An entry that writes a value under a request's number.
+/// Returns a put entry with the given request id.
 func put(_ index: UInt64, _ term: UInt64, request: UInt64, key: String = "a", value: String = "1") -> Entry {
     let operation = Operation.put(
         key: Array(key.utf8), value: Array(value.utf8), guard: nil, returnPrevious: false)
@@ -194,7 +194,7 @@ func command(_ index: UInt64, _ term: UInt64, request: UInt64, _ operation: Stor
     return Entry(index: LogIndex(index), term: Term(term), kind: .command, payload: command.encode())
 }
 
-/// Expects that a promise is broken, and no other one.
+/// Expects `body` to violate the named invariant.
 func expectViolation(
     _ name: String, sourceLocation: SourceLocation = #_sourceLocation, _ body: () throws -> Void
 ) {

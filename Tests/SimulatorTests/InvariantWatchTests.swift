@@ -1,4 +1,4 @@
-// Watches that break their promises: the node's store is not what the committed entries make of it.
+// Violates the watch invariant by giving a node a store that differs from the committed entries.
 
 import Consensus
 import NodeCore
@@ -14,7 +14,7 @@ import Testing
         BatchPut(key: Array("k1".utf8), value: [1]), BatchPut(key: Array("k2".utf8), value: [2]),
     ]
 
-    /// A cluster whose first node serves watches and then holds something else than was committed.
+    /// Makes the first node serve watches from keyspaces that differ from the committed one.
     private func tell(_ keyspaces: Keyspace...) throws {
         let scene = try Scene(WatchesTellAll(seed: 1))
         try scene.elect(0, term: 1)

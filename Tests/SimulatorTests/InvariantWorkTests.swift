@@ -5,7 +5,7 @@ import Testing
 
 @testable import Simulator
 
-/// The promises about tasks, workers and logged messages, each broken on purpose.
+/// Deliberately violates each invariant about tasks, workers and logged messages.
 struct InvariantWorkTests {
     private let claim: any TaskAction = ClaimTasks(worker: "w", kinds: [], maximum: 1)
 
@@ -23,7 +23,7 @@ struct InvariantWorkTests {
         try invariant.judge(applied, ghost, term: Term(1), script.index)
     }
 
-    /// A task is added, claimed and completed; answers what each entry did.
+    /// Adds, claims and completes a task, and returns the result of each entry.
     private func finish(
         _ script: inout CoordinationScript
     ) throws -> (id: TaskID, token: UInt64, steps: [StoreGhost.Applied]) {
@@ -44,7 +44,7 @@ struct InvariantWorkTests {
         let (id, token, steps) = try finish(&script)
         for step in steps { try judge(invariant, step, script) }
         expectViolation("I51") { try judge(invariant, steps[1], script) }
-        // A second completion with the same token is answered the same; with another one it is refused.
+        // A second completion with the same token gets the same response; one with another token is rejected.
         let again = try script.apply(.act(CompleteTask(id, token: token, result: [])))
         try judge(invariant, again, script)
         var late = try script.apply(.act(CompleteTask(id, token: token - 1, result: [])))
@@ -61,7 +61,7 @@ struct InvariantWorkTests {
         guard case .coordinated(.task(.added(let id, _, _)))? = first.outcome else { throw Missing() }
         let second = try script.apply(.act(add(after: [id])))
         try judge(invariant, second, script)
-        // As if the first were another one.
+        // Pretend that the dependency was a different, completed task.
         var other = CoordinationScript()
         _ = try finish(&other)
         let ready = try other.apply(.act(add(after: [id])))

@@ -8,11 +8,11 @@ import WAL
 
 @testable import Simulator
 
-/// Nodes that join a running cluster, and such that have left it, on disks that fail them.
+/// Nodes that join or have left a running cluster, with faulty disks.
 @Suite struct JoiningTests {
     private static let members = Configuration(voters: (1...3).map { NodeID($0) }, learners: [NodeID(4)])
 
-    /// What the cluster holds when node 4 has just been admitted.
+    /// The cluster's state just after node 4 was added.
     private static let state: Keyspace = {
         var keyspace = Keyspace()
         let founders = members.voters.map { ClusterMember(id: $0, name: "n\($0)", url: "http://h\($0):1") }

@@ -5,10 +5,9 @@ import Testing
 
 @testable import Simulator
 
-/// The second part of a run convicts a cluster that makes no progress: here somebody sees to it that it
-/// can't.
+/// Sabotages a cluster to test that the liveness phase detects a lack of progress.
 @Suite struct LivenessTests {
-    /// Does something to the cluster once, in the first turn of a node for which `condition` holds.
+    /// Sabotages the cluster once, in the first turn in which `condition` holds.
     private final class Saboteur: Observer {
         private let condition: (Simulation) -> Bool
         private let harm: (Simulation) -> Void
@@ -26,7 +25,7 @@ import Testing
         }
     }
 
-    /// A run of three nodes in which nothing goes wrong for half a second, and then this.
+    /// Runs three nodes without faults for half a second, and then applies the given sabotage.
     private func verdict(
         transfer: Bool = false, cut: Bool = false, ordeal: Ordeal? = nil, _ saboteur: Saboteur?
     ) -> (violation: Violation?, at: Instant) {
@@ -84,7 +83,7 @@ import Testing
     }
 
     @Test func `one node does not catch up`() {
-        // It hears its leader, and clients reach the others; but its disk never comes to an end.
+        // The node hears from its leader and clients reach the others, but its disk never completes a write.
         let saboteur = Saboteur(when: { $0.phase == .settling }) { simulation in
             guard let leader = simulation.leader else { return }
             simulation.nodes[(leader.index + 1) % 3].diskStallsUntil = .max / 2
@@ -103,7 +102,7 @@ import Testing
         let found = verdict(transfer: true, saboteur)
         #expect(saboteur.hasActed)
         #expect(found.violation?.invariant == "V1")
-        #expect(found.violation?.details.contains("although it was to") == true)
+        #expect(found.violation?.details.contains("did not become leader after a transfer") == true)
     }
 
     @Test func `a leader that falls because one link is cut`() {

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Simulator
 
-/// Counting rare states.
+/// Coverage mark counting.
 struct MarkTests {
     @Test func `every mark is explained, and there are enough`() {
         #expect(Mark.allCases.count >= 110)

@@ -10,10 +10,10 @@ import WAL
 
 @testable import Simulator
 
-/// What a simulated cluster leaves on its disks is what the real program reads: the files of each node are put
-/// on the disk of this machine, and the product starts from them as `parley serve` does.
+/// Tests that the real program can read a simulated cluster's disks. Each node's files are copied to the
+/// local disk and recovered as by `parley serve`.
 @Suite struct RealDiskTests {
-    /// A folder that is gone when the test ends.
+    /// A temporary directory that is removed when the test ends.
     private final class Folder {
         let path: String
 
@@ -30,8 +30,7 @@ import WAL
         }
     }
 
-    /// Writes what would be left of the node's disk by a power cut now. The paths stay the same below the
-    /// folder.
+    /// Writes the node's disk as a power failure would leave it, keeping the same paths below the directory.
     private func export(_ disk: SimulatedDisk, to folder: String) throws {
         let real = PosixDisk()
         for (path, bytes) in disk.durableTree() where path != "/" {
@@ -45,8 +44,8 @@ import WAL
         }
     }
 
-    /// Starts from the node's folder and carries out what its log holds beyond the known commit index, up to
-    /// what the simulated node had applied.
+    /// Recovers from the node's directory and applies its log beyond the known commit index, up to the
+    /// simulated node's applied index.
     private func replay(_ node: SimulatedNode, upTo applied: LogIndex, in folder: String) throws -> Keyspace {
         var settings = node.settings
         settings.dataDirectory = folder + node.settings.dataDirectory
@@ -73,8 +72,8 @@ import WAL
         let simulation = Simulation(plan: Plan(seed: seed, profile: profile))
         #expect(simulation.run().violation == nil)
         var compared = 0
-        // A disk that has done something silently holds what the product rightly refuses, and a state that
-        // was altered in memory is not the one on disk.
+        // Skip disks with silent faults, which recovery rightly rejects, and states that were corrupted only
+        // in memory.
         for node in simulation.core.map({ simulation.nodes[$0] }) where !node.isInjured && !node.hasDiverged {
             let expected = try #require(node.core?.replica.keyspace)
             let folder = try Folder()

@@ -5,12 +5,12 @@ import Testing
 @testable import Simulator
 @testable import Store
 
-/// Applies a log that was written down once, and holds its outcomes and the state to what they were then: the
-/// bytes of commands, outcomes and rows are on users' disks, and must go on to mean the same.
+/// Replays a recorded log and checks that its outcomes and state are unchanged. Encoded commands, outcomes
+/// and rows are on users' disks and must keep their meaning.
 ///
-/// `RecordedLog.txt` has a line for each entry: the bytes of its command in Base64, the checksum of its outcome's
-/// bytes, and the digest of the state. With `PARLEY_REWRITE=1` it is made anew of what simulated clients ask;
-/// only do that to add what is missing.
+/// `RecordedLog.txt` has one line per entry: the command in Base64, the checksum of the encoded outcome, and
+/// the state's digest. `PARLEY_REWRITE=1` regenerates it from simulated client requests; do that only to add
+/// missing cases.
 struct RecordedLogTests {
     private static let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(
         path: "RecordedLog.txt")
@@ -34,7 +34,7 @@ struct RecordedLogTests {
         #expect(forms.count >= 50, "\(forms.sorted { $0.lexicographicallyPrecedes($1) })")
     }
 
-    /// The operation's code; of those that are not about keys also the family and what is done.
+    /// Returns the operation code, plus the family and action for coordination commands.
     private static func form(of command: [UInt8]) -> [UInt8] {
         let operation = command.dropFirst(26)
         return Array(operation.prefix(operation.first == OperationCode.coordinate.rawValue ? 3 : 1))
@@ -92,7 +92,7 @@ struct RecordedLogTests {
         try (lines.joined(separator: "\n") + "\n").write(to: Self.file, atomically: true, encoding: .utf8)
     }
 
-    /// What simulated clients don't ask for in this way.
+    /// Operations that the simulated clients do not generate.
     private static var others: [Store.Operation] {
         var bounds = HistoryCommand()
         bounds.minimumRevisions = 5

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Simulator
 
-/// What plans are drawn like.
+/// Properties of randomly generated plans.
 @Suite struct SceneTests {
     @Test func `every kind of fault is drawn, and scenes are common`() {
         var kinds: Set<String> = []
@@ -68,7 +68,7 @@ import Testing
         }
         let look = Look()
         _ = Simulation(plan: plan, observers: [look]).run()
-        // Four on from n4 is n3.
+        // Four positions after n4 is n3.
         #expect(look.cuts == [[2, 3], [2, 3], [0, 1, 4], [0, 1, 4], [2, 3]])
     }
 
@@ -85,7 +85,7 @@ import Testing
         #expect(hurried < 40 * calm)
     }
 
-    /// Node 2 loses something while node 3 is away, and the three go on with all that was acknowledged.
+    /// Node 2 loses data while node 3 is down, and the cluster keeps every acknowledged write.
     private static func forget(_ action: FaultAction, seed: UInt64) -> (RunOutcome, Simulation) {
         var plan = Plan(seed: seed, profile: .lite)
         plan.fragile = [1]

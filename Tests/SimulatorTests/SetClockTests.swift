@@ -4,7 +4,7 @@ import Testing
 
 @testable import Simulator
 
-/// Whole clusters whose clocks are set wrong and right again.
+/// Clusters whose clocks are set incorrectly and then corrected.
 struct SetClockTests {
     private func run(_ seed: UInt64, turnsBack: Bool) -> Violation? {
         var reduction = Reduction()
@@ -28,7 +28,7 @@ struct SetClockTests {
     @Test(arguments: UInt64(1)...4) func `the log's time comes right, and no promise is broken`(seed: UInt64)
     {
         #expect(run(seed, turnsBack: true) == nil)
-        // With members of the first release it has to wait for true time.
+        // With members on the first release, the log's time must wait for true time to catch up.
         #expect(run(seed, turnsBack: false)?.invariant == "I58")
     }
 }

@@ -4,11 +4,11 @@ import Testing
 
 @testable import Simulator
 
-/// States with the same digest are taken for the same: so they must do the same, whatever happens to them.
+/// States with the same digest are treated as equal, so they must behave identically on every event.
 @Suite struct SmallScopeDigestTests {
     private typealias Action = SmallScope.Action
 
-    /// A scope in which much happens, searched for a while.
+    /// Returns an explorer that has partly searched the named scope.
     private static func explorer(_ name: String, states: Int) -> SmallScope.Explorer {
         let bounds = SmallScope.scopes.first { $0.name == name }?.bounds ?? SmallScope.Bounds()
         var explorer = SmallScope.Explorer(bounds)
@@ -28,8 +28,8 @@ import Testing
         return hasher.digest
     }
 
-    /// Takes a step with a node as it has become by all steps before, and compares it with what is remembered
-    /// of the first node that had the same digest.
+    /// Steps a node that was built by replaying all earlier steps, and compares it with the cached outcome of
+    /// the first node with the same digest.
     private static func compare(
         _ member: inout SmallScope.Member, _ known: inout UInt32, _ action: Action,
         _ explorer: inout SmallScope.Explorer
@@ -65,7 +65,7 @@ import Testing
                     differences += 1
                 }
             }
-            // And whatever could come next, likely or not.
+            // Also try every possible next action, however unlikely.
             for node in members.indices {
                 for action in Self.anything(for: node, explorer) {
                     var (member, number) = (members[node], known[node])
@@ -76,7 +76,7 @@ import Testing
         #expect(differences == 0)
     }
 
-    /// All messages ever sent to the node, and all that it can do by itself.
+    /// Returns every message ever sent to the node and every spontaneous action.
     private static func anything(for node: Int, _ explorer: borrowing SmallScope.Explorer) -> [Action] {
         var actions = [
             Action(.timeout, node: node), Action(.crash, node: node), Action(.propose, node: node),
@@ -99,7 +99,7 @@ import Testing
             #expect(seen.insert(Self.digest(message)).inserted, "\(message)")
         }
         #expect(explorer.messages.count > 50)
-        // A node that has heard a message twice in a row is as after the first time, but for what it said.
+        // Receiving a message twice in a row leaves a node in the same state as once, apart from its output.
         var descriptions: [StateDigest: String] = [:]
         for number in 0..<explorer.members.count {
             let member = explorer.members[number]
@@ -151,7 +151,7 @@ import Testing
             StateDigest(), StateDigest(high: 0, low: 5), StateDigest(high: 5, low: 0),
         ]
         for _ in 0..<20_000 { digests.append(StateDigest(high: generator.next(), low: generator.next())) }
-        // Many that want the same place.
+        // Many digests that collide on one slot.
         for low in 1...50 as ClosedRange<UInt64> { digests.append(StateDigest(high: 1 << 40, low: low)) }
         var (new, known) = (0, 0)
         for digest in digests where visited.insert(digest) { new += 1 }

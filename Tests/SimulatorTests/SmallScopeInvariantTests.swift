@@ -4,7 +4,7 @@ import Testing
 
 @testable import Simulator
 
-/// The invariants themselves, shown things that break them.
+/// Tests the invariants with states that violate them.
 @Suite struct SmallScopeInvariantTests {
     private typealias Invariants = SmallScope.Invariants
 
@@ -96,20 +96,20 @@ import Testing
         for changed in 0..<3 { #expect(Invariants.breach(in: nodes, changed: changed, ghost) == nil) }
         #expect(
             Invariants.breach(in: nodes, changed: 1, SmallScope.Ghost())?.invariant == "state machine safety")
-        // An entry on the disk of one is another one.
+        // One node has a different entry on disk.
         var other = members[1]
         other.written.entries[0].kind = .command
         other.disk.tape.entries[0].kind = .command
         nodes[1] = SmallScope.Summary(other)
         #expect(Invariants.breach(in: nodes, changed: 1, ghost)?.invariant == "log matching")
-        // Two have lost theirs.
+        // Two nodes have lost their entries.
         for place in 1...2 {
             var empty = members[place]
             empty.disk.tape.entries = []
             nodes[place] = SmallScope.Summary(empty)
         }
         #expect(Invariants.breach(in: nodes, changed: 1, ghost)?.invariant == "committed is durable")
-        // Something was committed that the leader never had.
+        // An entry was committed that the leader never had.
         var ahead = SmallScope.Ghost()
         ahead.append(1 | 1 << 5, committedIn: 0)
         nodes = members.map { SmallScope.Summary($0) }
@@ -123,7 +123,7 @@ import Testing
         #expect(Invariants.electedByQuorum.breach(nodes, 0, ghost) != nil)
     }
 
-    /// A node at the end of the given start.
+    /// Returns a node's state after the setup steps.
     private static func last(of node: Int, _ explorer: borrowing SmallScope.Explorer) -> SmallScope.Member {
         var member = SmallScope.Member(founding: NodeID(UInt64(node + 1)), explorer.bounds)
         for action in explorer.prelude where action.node == node {

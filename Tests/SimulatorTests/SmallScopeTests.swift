@@ -5,7 +5,7 @@ import Testing
 @testable import Simulator
 
 extension SmallScope.Bounds {
-    /// Next to nothing: one election.
+    /// Minimal bounds that allow one election.
     static var tiny: SmallScope.Bounds {
         var bounds = SmallScope.Bounds()
         bounds.terms = 1
@@ -97,7 +97,7 @@ extension SmallScope.Bounds {
         #expect(result.ending == .violation)
         #expect(violation.invariant == "further check")
         #expect(violation.text == "there is a leader")
-        // A timeout, a pre-vote asked for and given, a vote asked for and given.
+        // A timeout, a pre-vote request and grant, and a vote request and grant.
         #expect(violation.depth == 5)
         let steps = violation.trace.filter { $0.first != " " }
         #expect(

@@ -5,7 +5,7 @@ import Testing
 
 @testable import Simulator
 
-/// Transactions among what simulated clients ask.
+/// The transactions that simulated clients generate.
 @Suite struct TransactionWorkloadTests {
     private static func drawn(_ count: Int) -> [Transaction] {
         var random = SeededGenerator(seed: 7)
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test func `what the store does with them is what the judges of histories expect`() {
-        // One client after the other on one store: each answer is the only one possible.
+        // Requests run sequentially on one store, so each has only one valid response.
         var keyspace = Keyspace()
         var operations: [HistoryOperation] = []
         for (number, transaction) in Self.drawn(400).enumerated() {
@@ -68,7 +68,7 @@ import Testing
         let history = History(operations, isExclusive: true)
         #expect(judge(history, shortening: 0).verdict == .linearizable)
         #expect(keyspace.revision > Revision(50))
-        // One that is left out is missed.
+        // Omitting a transaction is detected.
         guard
             let place = operations.firstIndex(where: {
                 if case .ok(.transaction(_, revision: .some), _) = $0.outcome { true } else { false }

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// A store with an administrator and the users that a test needs.
+/// A store with an administrator, to which tests add users.
 struct GuardedStore {
     var keyspace: Keyspace
     private var index: UInt64 = 0
@@ -32,7 +32,7 @@ struct GuardedStore {
         return keyspace.apply(command, index: LogIndex(index), term: Term(1))
     }
 
-    /// A user with exactly these rights.
+    /// Adds a user with exactly these grants.
     mutating func add(_ user: String, _ grants: [Grant]) {
         _ = apply(.act(PutRole { ($0.role, $0.grants) = (user, grants) }), by: "root")
         _ = apply(.act(PutUser { ($0.user, $0.roles) = (user, [user]) }), by: "root")
@@ -40,7 +40,7 @@ struct GuardedStore {
 }
 
 extension Outcome {
-    /// Why somebody was not allowed to do something.
+    /// The access rejection, if the command was denied.
     var denial: AccessRefusal? {
         guard case .refused(.coordination(.access(let refusal))) = self else { return nil }
         return refusal
@@ -111,7 +111,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
 }
 
 @Suite struct `Writes are judged where they are applied` {
-    /// Every operation by itself, with the rights that it needs.
+    /// Each standalone operation, with the grants that it requires.
     static let operations: [(Store.Operation, [Grant])] = {
         let seat = SeatName(.lock, "l")
         let (key, value) = (bytes("k"), bytes("1"))
@@ -147,7 +147,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             ),
             (.act(GrantLease(LeaseTerms(timeToLive: 9_000))), [grant(.acquire, to: "leases:l-*")]),
             (.act(RenewLease(id: "s", timeToLive: nil)), [grant(.acquire, to: "leases:s")]),
-            // The key of somebody else ends with the lease.
+            // Another user's key would be deleted with the lease.
             (
                 .act(RenewLease(id: "s", timeToLive: 1)),
                 [grant(.acquire, to: "leases:s"), grant(.write, to: "kv:under")]
@@ -216,7 +216,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         ]
     }()
 
-    /// A store in which there is a lease with a key under it.
+    /// Returns a store with a lease that has one key attached.
     private static func store() -> GuardedStore {
         var store = GuardedStore()
         _ = store.apply(.act(GrantLease(LeaseTerms(id: "s", timeToLive: 60_000))), by: "root")
@@ -248,7 +248,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         }
     }
 
-    /// Every step and condition, with the rights that it needs.
+    /// Each step and condition, with the grants that it requires.
     static let steps: [(Transaction, [Grant])] = {
         let key = bytes("k")
         func one(_ step: Transaction.Step) -> Transaction { Transaction(then: [step]) }
@@ -311,11 +311,11 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         store.add("zoe", [grant(.write, to: "kv:k")])
         #expect(store.apply(put, by: "zoe", once: OnceKey(key: "o", fingerprint: 1)).denial == nil)
         store.add("zoe", [])
-        // Not even what it was answered before.
+        // The stored outcome is not replayed either.
         #expect(store.apply(put, by: "zoe", once: OnceKey(key: "o", fingerprint: 1)).isDenied)
         _ = store.apply(.act(DeleteUser { $0.user = "zoe" }), by: "root")
         #expect(store.apply(put, by: "zoe").denial == .unknownPrincipal)
-        // What nodes do by themselves goes on.
+        // Commands that nodes issue themselves still work.
         #expect(store.apply(put, by: Principal.node.text).denial == nil)
         #expect(store.apply(.coordinate(.agree(.newest))).denial == nil)
     }
@@ -383,10 +383,10 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             store.apply(.act(MakeToken { ($0.user, $0.token) = ("zoe", login) }), by: "zoe").denial == nil)
         #expect(store.apply(.act(password), by: "zoe:t1").isDenied)
         #expect(store.apply(.act(PutUser { ($0.user, $0.roles) = ("zoe", ["admin"]) }), by: "zoe").isDenied)
-        // A token makes none that lasts longer.
+        // A token cannot create one that outlives it.
         let forever = MakeToken { ($0.user, $0.token) = ("zoe", GuardedStore.token("t2")) }
         #expect(store.apply(.act(forever), by: "zoe:t1").isDenied)
-        // Another password ends the logins.
+        // Changing the password revokes login tokens.
         let other = PutUser { ($0.user, $0.password) = ("zoe", Sealed([3])) }
         #expect(store.apply(.act(other), by: "zoe").denial == nil)
         #expect(store.keyspace.access.tokens["t1"] == nil)

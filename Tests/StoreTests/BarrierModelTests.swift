@@ -3,13 +3,13 @@ import Testing
 
 @testable import Store
 
-/// A barrier as anyone would write it: sets of names.
+/// A simple reference model of a barrier.
 private struct NaiveBarrier {
     var parties: Int
     var generation: UInt64 = 1
-    /// Who has arrived, in order.
+    /// The parties that have arrived, in order.
     var arrived: [String] = []
-    /// The leases of those.
+    /// The leases of those parties.
     var leases: [String: String] = [:]
     var released: [String] = []
     var releasedGeneration: UInt64 = 0
@@ -19,12 +19,12 @@ private struct NaiveBarrier {
     var isBroken = false
 }
 
-/// Random commands at one barrier, with what must hold after each.
+/// Applies random commands to one barrier and checks the invariants after each.
 private struct BarrierTrial {
     var store = TimedStore()
     var random: TestRandom
     var model: NaiveBarrier?
-    /// Who waits: by request the member, the generation and whether it is to leave.
+    /// The waiting requests, each with its member, generation and whether it waits to leave.
     var waiting: [RequestID: (member: String, generation: UInt64, leaves: Bool)] = [:]
     var releases = 0
     var breaks = 0
@@ -50,7 +50,7 @@ private struct BarrierTrial {
         checkSettled()
     }
 
-    /// Every request that waits has its place, and those that were settled were to be.
+    /// Checks that every waiting request has its row and that only the expected ones completed.
     private mutating func checkSettled() {
         for (request, outcome) in store.settled {
             guard let wait = waiting.removeValue(forKey: request) else {
@@ -67,7 +67,7 @@ private struct BarrierTrial {
                 if generation == model?.releasedGeneration {
                     #expect(left == model?.left.count && parties == model?.released.count)
                 } else {
-                    // The arrival that made the last one leave has released the next generation too.
+                    // The arrival that made the last party leave also released the next generation.
                     #expect(left == parties)
                 }
             case .arrived(let generation, let count, _):

@@ -1,6 +1,6 @@
 @testable import Store
 
-// Short names for what tests ask of barriers, and for what comes of it.
+// Test shorthands for barrier commands and outcomes.
 
 struct BarrierCommand {
     let action: any Action

@@ -13,7 +13,7 @@ import Testing
         BarrierBreak(barrier: "b", generation: generation, cause: cause)
     }
 
-    /// A store with a barrier `b`.
+    /// Returns a store with a barrier `b`.
     private func store(_ parties: Int, timeToLive: Int64 = 0, isOnce: Bool = false) -> TimedStore {
         var store = TimedStore()
         let terms = BarrierTerms(parties: parties, timeToLive: timeToLive, isOnce: isOnce)

@@ -33,7 +33,7 @@ extension TimedStore {
     private let increment = Operation.increment(key: Array("n".utf8), by: 1)
     private let evicted = Outcome.refused(.coordination(.outcomeEvicted))
 
-    /// Has room for about a hundred small records, and for the hashes of all that a test evicts.
+    /// A budget for about a hundred small records, and for the hashes of all that a test evicts.
     private var small: CacheBudget {
         var budget = CacheBudget(memoryLimit: 64 << 20)
         (budget.idempotencyRecords, budget.finishedTasks, budget.finishedJobs) = (30_000, 30_000, 30_000)

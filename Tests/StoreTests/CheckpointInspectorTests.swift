@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// Checksums are compared without building the state.
+/// Verifies checksums without building the state.
 @Suite struct CheckpointInspectorTests {
     private static func inspect(_ bytes: [UInt8], inChunksOf size: Int = .max) throws -> Int {
         var inspector = CheckpointInspector()

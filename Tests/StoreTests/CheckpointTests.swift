@@ -4,7 +4,8 @@ import Testing
 @testable import Store
 
 @Suite struct CheckpointTests {
-    /// A store with everything in it: history, a deletion, a revision of several changes half freed, a lease.
+    /// Returns a store with history, a deletion, a partly compacted revision with several changes, and a
+    /// lease.
     static func sample() -> Keyspace {
         var limits = Limits()
         limits.stepsPerCommand = 1

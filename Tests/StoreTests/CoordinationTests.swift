@@ -67,7 +67,7 @@ import Testing
 }
 
 @Suite struct TimerTests {
-    /// A store with lease `a` and the number of its timer.
+    /// Returns a store with lease `a`, and the number of its timer.
     private func sample() -> (keyspace: Keyspace, timer: UInt64) {
         var keyspace = Keyspace()
         let timer = keyspace.grant("a").timer

@@ -3,10 +3,10 @@ import Testing
 
 @testable import Store
 
-/// A time as in `2027-02-28 23:59` or `2027-02-28 23:59:30`, in UTC.
+/// Parses a UTC time such as `2027-02-28 23:59` or `2027-02-28 23:59:30`.
 func wallTime(_ text: String) -> WallTime {
     let parts = text.split { "- :".contains($0) }.compactMap { Int64($0) }
-    // Days from civil, after Howard Hinnant.
+    // Howard Hinnant's `days_from_civil` algorithm.
     let year = parts[0] - (parts[1] <= 2 ? 1 : 0)
     let yearOfEra = year % 400
     let dayOfYear = (153 * ((parts[1] + 9) % 12) + 2) / 5 + parts[2] - 1
@@ -30,7 +30,7 @@ func wallTime(_ text: String) -> WallTime {
         ("0 0 30 * *", "2027-01-30 00:00", "2027-03-30 00:00"),
         ("59 23 31 12 *", "2026-12-31 23:59", "2027-12-31 23:59"),
         ("0 0 1 * *", "2026-12-01 00:00", "2027-01-01 00:00"),
-        // Leap years: 2100 is none, 2000 was one.
+        // Leap years: 2000 is one, but 2100 is not.
         ("0 0 29 2 *", "2026-12-18 00:00", "2028-02-29 00:00"),
         ("0 0 29 feb *", "2096-02-29 00:00", "2104-02-29 00:00"),
         ("0 0 29 2 *", "1996-02-29 00:00", "2000-02-29 00:00"),
@@ -46,12 +46,12 @@ func wallTime(_ text: String) -> WallTime {
         ("0 8 * * sat-sun", "2026-12-19 08:00", "2026-12-20 08:00"),
         ("0 8 * * 5-7", "2026-12-20 08:00", "2026-12-25 08:00"),
         ("0 8 * * tue,thu", "2026-12-18 08:00", "2026-12-22 08:00"),
-        // Both fields of the day restricted: either; the example of crontab(5).
+        // If both day fields are restricted, either may match. This is the example from crontab(5).
         ("30 4 1,15 * 5", "2026-12-18 04:30", "2026-12-25 04:30"),
         ("30 4 1,15 * 5", "2026-12-25 04:30", "2027-01-01 04:30"),
         ("30 4 1,15 * 5", "2027-01-08 04:30", "2027-01-15 04:30"),
         ("30 4 1,16 * 5", "2027-01-15 04:30", "2027-01-16 04:30"),
-        // One of them with *: both.
+        // If one day field contains *, both must match.
         ("0 0 */2 * 1", "2026-12-18 00:00", "2026-12-21 00:00"),
         ("0 0 */2 * 1", "2026-12-21 00:00", "2027-01-11 00:00"),
         ("0 0 29 2 */7", "2026-12-18 00:00", "2032-02-29 00:00"),
@@ -98,7 +98,7 @@ func wallTime(_ text: String) -> WallTime {
         #expect(throws: Cron.Mistake.word("@reboot")) { try Cron("@reboot") }
     }
 
-    /// Against the days that the `Date` header tells, which come about by other code.
+    /// Compares with the dates of the `Date` header, which independent code computes.
     @Test func `any times agree with a calendar that is searched`() throws {
         var random = TestRandom(seed: 5)
         let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// An event log beside a list of the same changes. It holds the records, as a keyspace does.
+/// An event log with a reference list of the same changes. Like a keyspace, it keeps the records alive.
 struct LoggedChanges {
     struct Change {
         let key: [UInt8]
@@ -13,7 +13,7 @@ struct LoggedChanges {
 
     var log = EventLog()
     var all: [Change] = []
-    /// How many of the oldest changes were forgotten.
+    /// The number of oldest changes that were removed.
     var forgotten = 0
     var kept: ArraySlice<Change> { all[forgotten...] }
 
@@ -36,12 +36,12 @@ struct LoggedChanges {
         forgotten += count
     }
 
-    /// The places of a key's changes that are kept, oldest first.
+    /// Returns the indices of a key's retained changes, oldest first.
     func places(of key: String) -> [Int] {
         kept.indices.filter { all[$0].key == Array(key.utf8) }.map { $0 - forgotten }
     }
 
-    /// What is wrong with the log, nil if it has the changes that it should have.
+    /// Describes how the log differs from the reference list, or returns nil if they match.
     func check() -> String? {
         if log.count != kept.count { return "\(log.count) changes instead of \(kept.count)" }
         for (place, change) in kept.enumerated() {
@@ -62,7 +62,7 @@ struct LoggedChanges {
         var revision: UInt64 = 1
         while changes.all.count < 600 {
             revision += 1 + UInt64(random.below(6) == 0 ? random.below(20) : 0)
-            // Revisions of several changes, and runs of them; their keys ascend.
+            // Some revisions have several changes, in ascending key order.
             let count = random.below(5) == 0 ? 1 + random.below(7) : 1
             for key in 0..<count { changes.add("k\(key)", at: revision) }
         }
@@ -98,7 +98,7 @@ struct LoggedChanges {
 
     // MARK: Links
 
-    /// A key with many versions among others.
+    /// Returns a log in which one key among others has many versions.
     static func hot(_ count: Int) -> LoggedChanges {
         var changes = LoggedChanges()
         for number in 0..<count {
@@ -147,7 +147,7 @@ struct LoggedChanges {
         changes.forget(forgotten)
         for key in ["hot", "cold0", "cold6"] {
             let versions = changes.all.filter { $0.key == Array(key.utf8) }
-            // What the oldest change that is kept superseded can still be told.
+            // The version that the oldest retained change superseded is still readable.
             let gone = changes.all[..<forgotten].count { $0.key == Array(key.utf8) }
             for revision in versions[max(0, gone - 1)].revision...510 {
                 let expected = versions.last { $0.revision <= revision }?.record
@@ -159,7 +159,7 @@ struct LoggedChanges {
 
     // MARK: Copies
 
-    /// Numbers of changes around the size of a piece.
+    /// The counts are around the chunk size.
     @Test(arguments: [0, 1, 100, 255, 256, 257, 600])
     func `a copy and its original go on separately`(count: Int) {
         var original = LoggedChanges()
@@ -195,7 +195,7 @@ struct LoggedChanges {
         #expect(frozen.check() == nil)
     }
 
-    /// A log that is copied copies a piece only with its next change.
+    /// A copied log copies a chunk only on its next change.
     @Test(arguments: [false, true], [false, true])
     func `a superseded version is freed with the last log that knows it`(isCopied: Bool, isChanged: Bool) {
         var log = EventLog()

@@ -1,4 +1,4 @@
-// Writes that are made only while a token is current.
+// Writes that are applied only while a fencing token is current.
 
 import Primitives
 import Testing
@@ -61,7 +61,7 @@ import Testing
         #expect(scene.take("p") == "has it")
         let permit = Fence(SeatName(.semaphore, "s"), token: scene.token(SeatName(.semaphore, "s")))
         #expect(!scene.apply(Self.put("k", "1", behind: readers[0], readers[1], leader, permit)).isRefused)
-        // The same token of another thing is none.
+        // The same token is not valid for another lock.
         let wrong = Fence(SeatName(.semaphore, "x"), token: readers[0].token)
         #expect(
             scene.apply(Self.put("k", "2", behind: leader, wrong))
@@ -118,7 +118,8 @@ import Testing
             return
         }
         _ = apply(.act(ReleaseLock(Self.lock, token: first)), 3)
-        // It was made while the token was current: so it is told again, though it could not be made now.
+        // The write was applied while the token was current, so its outcome is replayed although the token is
+        // now stale.
         guard case .replayed(.put, RequestID(high: 1, low: 2)) = apply(write, 4, key: "once") else {
             Issue.record("the outcome was forgotten")
             return
@@ -135,7 +136,7 @@ import Testing
         #expect(apply(write, 8, key: "late") == .replayed(late, original: original))
     }
 
-    // MARK: Binary form
+    // MARK: Binary encoding
 
     private static func encoded(_ operation: Store.Operation, once: OnceKey? = nil) -> [UInt8] {
         Command(
@@ -180,7 +181,7 @@ import Testing
                 keyspace.apply(encoded: bytes, index: LogIndex(1), term: Term(1))
                     == .refused(.malformedCommand))
         }
-        // An idempotency key stands before the fences, never behind them.
+        // An idempotency key must precede the fences.
         var writer = ByteWriter()
         writer.byte(11)
         writer.fences([fence])

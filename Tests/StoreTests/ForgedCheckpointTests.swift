@@ -3,16 +3,17 @@ import Testing
 
 @testable import Store
 
-// Right checksums do not prove right contents: these files are whole, but say what no store would.
+// Correct checksums do not prove that the contents are valid. These files are intact but describe impossible
+// states.
 
-/// What a checkpoint says, to be written with right checksums whatever it is.
+/// Arbitrary checkpoint contents, which are written with correct checksums.
 struct ForgedCheckpoint {
     struct Entry {
         var key: String
         var value = "v"
         var version: UInt64 = 1
         var revision: UInt64
-        /// The revision less that of creation.
+        /// The revision minus the create revision.
         var age: UInt64 = 0
         var lease: String?
 
@@ -26,20 +27,20 @@ struct ForgedCheckpoint {
     var lastTime: Int64 = 100
     var oldest: (revision: UInt64, key: String) = (4, "b")
     var headerTail: [UInt8] = []
-    /// The first of these has a superseded version, the second has none.
+    /// The first item has a superseded version, and the second has none.
     var items = [
         Entry(key: "a", version: 2, revision: 6, age: 4), Entry(key: "b", revision: 4),
     ]
     /// A version of `a`, and one of `c`, which was deleted.
     var history = [Entry(key: "a", revision: 2), Entry(key: "c", revision: 3), .mark("c", 7)]
-    /// Revisions and times as differences, and how many changes each revision has.
+    /// Delta-encoded revisions and times, with each revision's number of changes.
     var times: [(revision: UInt64, time: UInt64, count: UInt64)] = [(4, 70, 1), (2, 10, 1), (1, 20, 1)]
-    /// The format's version: the first one knew neither leases nor rows.
+    /// The format version. Version 1 had no leases and no rows.
     var version = CheckpointFormat.version
     var lastNumber: UInt64 = 7
-    /// Rows of coordination: the key's bytes, and a value.
+    /// Coordination rows, as raw keys and values.
     var rows: [(key: [UInt8], value: [UInt8])] = [([RowKind.request.rawValue, 1], [2]), ([5, 2], [])]
-    /// What the footer says beyond the truth.
+    /// The errors to add to the footer's counts.
     var excess: (items: UInt64, history: UInt64, changes: UInt64, rows: UInt64) = (0, 0, 0, 0)
     var fileChecksumError: UInt64 = 0
 
@@ -112,7 +113,7 @@ struct ForgedCheckpoint {
     }
 }
 
-/// One thing that a checkpoint says wrongly.
+/// One way to corrupt a checkpoint's contents.
 struct Lie: Sendable, CustomTestStringConvertible {
     let testDescription: String
     let tell: @Sendable (inout ForgedCheckpoint) -> Void
@@ -141,7 +142,7 @@ struct Lie: Sendable, CustomTestStringConvertible {
         #expect(keyspace.text() == "a=v b=v")
         #expect(keyspace.text(at: 3) == "a=v c=v")
         #expect(keyspace.coordination.lastNumber == 0 && keyspace.coordination.count == 0)
-        // What is written from it is of the present version, and says the same.
+        // Rewriting the state uses the current version and preserves the contents.
         #expect(try keyspace.restored().digest == keyspace.digest)
         var new = ForgedCheckpoint()
         (new.lastNumber, new.rows) = (0, [])
@@ -207,7 +208,7 @@ struct Lie: Sendable, CustomTestStringConvertible {
         let bytes = forged.bytes()
         #expect(
             throws: CheckpointError.corrupt(
-                offset: bytes.count, reason: "the changes do not fit the records")
+                offset: bytes.count, reason: "the changes do not match the records")
         ) { try Keyspace.restored(bytes) }
     }
 

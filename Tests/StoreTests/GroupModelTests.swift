@@ -3,22 +3,22 @@ import Testing
 
 @testable import Store
 
-/// A member as it sees itself: it works on what it was told, and stops what it is to give up only just before
-/// it says that it has. Nothing here looks at how the store shares out.
+/// A member's own view. It works on its last assignment, and stops revoked partitions only just before it
+/// acknowledges them. The model is independent of the store's assignment strategy.
 private struct Worker {
     var generation: UInt64
     var told: Set<Int>
     var works: Set<Int>
 }
 
-/// Workers that come, go, die, sleep and are late, at random.
+/// Workers that join, leave, crash, pause and respond late at random.
 private struct GroupTrial {
     static let names = (0..<7).map { "w\($0)" }
     var store = TimedStore()
     var random: TestRandom
     var strategy: GroupStrategy
     var workers: [String: Worker] = [:]
-    /// The greatest token of each partition, and whose it is.
+    /// The greatest token of each partition, with its owner.
     var tokens: [Int: (token: UInt64, owner: String)] = [:]
     var seen: [String: Int] = [:]
 
@@ -50,7 +50,7 @@ private struct GroupTrial {
         check()
     }
 
-    /// The worker learns what it owns, and begins with what is new.
+    /// Delivers the current assignment to a worker, which starts its new partitions.
     mutating func hear(_ name: String) {
         guard let assignment = store.keyspace.assignment(of: name, in: "g") else { return }
         let told = Set(assignment.partitions.map(\.number))
@@ -78,7 +78,7 @@ private struct GroupTrial {
     mutating func check() {
         let members = store.keyspace.groupMembers(of: "g")
         let names = members.map(\.worker)
-        // Whose lease has ended has stopped before that.
+        // A worker stops before its lease ends.
         for name in workers.keys where !names.contains(name) {
             workers[name] = nil
             seen["gone", default: 0] += 1
@@ -116,7 +116,7 @@ private struct GroupTrial {
         store.steps = []
     }
 
-    /// Whether everybody has what the strategy says, when nothing moves any more.
+    /// Checks that the settled assignment matches the strategy.
     mutating func checkShares(_ owners: [Int], _ names: [String]) {
         seen["settled", default: 0] += 1
         switch strategy {

@@ -1,6 +1,6 @@
 @testable import Store
 
-// Short names for what tests ask of groups, and for what comes of it.
+// Test shorthands for group commands and outcomes.
 
 struct GroupCommand: Equatable {
     let action: AnyAction

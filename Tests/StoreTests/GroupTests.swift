@@ -22,7 +22,7 @@ extension TimedStore {
         return assignment
     }
 
-    /// The member says that it has stopped what is not its own any more.
+    /// Acknowledges a member's generation, which releases its revoked partitions.
     @discardableResult mutating func sync(_ name: String, _ worker: String, _ generation: UInt64? = nil)
         -> Outcome
     {
@@ -30,7 +30,7 @@ extension TimedStore {
         return group(.sync(name, worker: worker, generation: generation ?? current))
     }
 
-    /// All members do, until nothing moves any more; false if that does not come.
+    /// Syncs all members until no partition is moving. Returns false if the group does not settle.
     mutating func settle(_ name: String) -> Bool {
         for _ in 0..<4 {
             if keyspace.group(name)?.isSettled ?? true { return true }
@@ -39,13 +39,14 @@ extension TimedStore {
         return false
     }
 
-    /// What a member was told, as `0 3 7`.
+    /// Formats a member's assignment, such as `0 3 7`.
     func told(_ name: String, _ worker: String) -> String {
         guard let assignment = keyspace.assignment(of: worker, in: name) else { return "none" }
         return assignment.partitions.map { "\($0.number)" }.joined(separator: " ")
     }
 
-    /// The owners of all partitions, as `a a b -`; with `>` and the next one for what moves.
+    /// Formats the owners of all partitions, such as `a a b -`. A moving partition also shows `>` and its
+    /// next owner.
     func owners(_ name: String) -> String {
         let members = keyspace.groupMembers(of: name).map(\.worker)
         return keyspace.owners(in: name).map { place in
@@ -159,7 +160,7 @@ extension TimedStore {
         let counts = store.keyspace.groupMembers(of: "g").compactMap {
             store.keyspace.assignment(of: $0.worker, in: "g")?.partitions.count
         }
-        // Of 256 balls in 50 bins, 5.1 in each, the fullest has 12 in the median.
+        // With 256 balls in 50 bins, the mean is 5.1 and the median of the fullest bin is 12.
         #expect(counts.reduce(0, +) == 256 && (counts.max() ?? 99) <= 16)
         let before = store.keyspace.owners(in: "g").map(\.token)
         store.join("g", "one more")
@@ -169,7 +170,7 @@ extension TimedStore {
         #expect(moved.count == own)
     }
 
-    /// Names that differ in the last letter, as names of workers do.
+    /// Uses names that differ in the last letter, as worker names typically do.
     @Test func `weights share out evenly`() {
         for (members, partitions) in [(8, 4_096), (50, 4_096), (3, 1_024)] {
             let shares = PartitionShares(
@@ -182,7 +183,7 @@ extension TimedStore {
                 let difference = Double(shares.count { $0 == member }) - mean
                 return difference * difference / mean
             }.reduce(0, +)
-            // Pearson's chi-squared; its mean is the number of members less one.
+            // Pearson's chi-squared, whose mean is the number of members minus one.
             #expect(excess < 2 * Double(members) + 10, "\(members): \(excess)")
         }
     }
@@ -213,7 +214,7 @@ extension TimedStore {
         var store = TimedStore()
         store.make("g", 1)
         store.join("g", "w")
-        // As if they had joined: that many commands take their time.
+        // Insert the rows directly, because that many joins would be slow.
         for number in 1..<Limits.groupMembers {
             let member = GroupMember {
                 ($0.worker, $0.lease, $0.generation) = ("x\(number)", "none", 1)

@@ -1,4 +1,4 @@
-// Guards on tokens and leases, and keys under leases, in transactions.
+// Transactions with conditions on fencing tokens and leases, and with leased keys.
 
 import Primitives
 import Testing
@@ -18,7 +18,7 @@ extension Transaction.Step {
 }
 
 @Suite struct `Transactions with locks and leases` {
-    /// The conditions that do not hold.
+    /// Returns the conditions that do not hold.
     private func failed(_ conditions: [Transaction.Condition], in keyspace: Keyspace) -> [FailedCondition] {
         switch keyspace.evaluate(Transaction(conditions: conditions, then: [])) {
         case .refused(.transaction(.conditionsFailed(let failed))): return failed
@@ -130,7 +130,7 @@ extension Transaction.Step {
             default: return "?"
             }
         }
-        // What a read finds is what was written, ids of new leases too.
+        // Reads see the earlier writes, including the ids of new leases.
         #expect(leases[1] == "web" && leases[3] == nil && leases[6] == nil)
         #expect(leases[0] != nil && leases[0] != leases[2])
         #expect(leases[4] == leases[2] && leases[5] == leases[0])
@@ -158,7 +158,7 @@ extension Transaction.Step {
         var scene = SeatScene()
         _ = scene.apply(.transaction(Transaction(then: [.put("a", "1", .own(milliseconds: 5_000))])))
         let id = scene.keyspace.leases(limit: 1)[0].id
-        // The deletion comes first, in the order of the keys.
+        // The deletion comes first in key order.
         _ = scene.apply(
             .transaction(
                 Transaction(then: [
@@ -200,7 +200,7 @@ extension Transaction.Step {
         #expect(scene.keyspace.coordination.lastNumber == number)
     }
 
-    // MARK: Binary form
+    // MARK: Binary encoding
 
     private static let conditions: [Transaction.Condition] = [
         .lease(key: [1], "web é", isWanted: true), .lease(key: [1], "", isWanted: false),
@@ -249,7 +249,7 @@ extension Transaction.Step {
                 try Command(decoding: Self.encoded(transaction))
             }
         }
-        // The kinds after the comparisons of keys know no order.
+        // The lease and lock conditions support only equality comparisons.
         var bytes = Self.encoded(Transaction(conditions: [.leaseExists("x", isWanted: true)], then: []))
         let place = bytes.count - 5
         #expect(Array(bytes[(place - 1)...]) == [7, 0, 1, 120, 0, 0])

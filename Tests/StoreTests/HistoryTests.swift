@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// Histories as anyone would keep them who had no care for speed.
+/// A simple reference model of a key's history.
 private struct NaiveHistory {
     struct Change: Equatable {
         var revision: UInt64
@@ -12,7 +12,7 @@ private struct NaiveHistory {
     }
     var changes: [Change] = []
 
-    /// What a page must have, if everything from a revision on is kept.
+    /// Returns the expected page, given the compact revision.
     func page(
         compact: UInt64, after cursor: UInt64?, limit: Int, descending: Bool
     ) -> (changes: [Change], more: Bool) {
@@ -42,7 +42,7 @@ extension Keyspace {
 }
 
 @Suite struct HistoryTests {
-    /// A key written to hundreds of times, and deleted now and then, among others.
+    /// Returns a store in which one key among others is written hundreds of times and occasionally deleted.
     private static func hot(limits: Limits = Limits()) -> (keyspace: Keyspace, hot: NaiveHistory) {
         var keyspace = Keyspace(limits: limits)
         var model = NaiveHistory()
@@ -137,7 +137,7 @@ extension Keyspace {
             var random = TestRandom(seed: 50)
             for step in 0..<300 { shared.apply(random.operation(shared.revision), time: Int64(step * 5)) }
             for seed in seeds {
-                // Read from a checkpoint, a state shares nothing.
+                // A state restored from a checkpoint shares no memory.
                 var fork = forking ? shared : (try? shared.restored()) ?? Keyspace()
                 var random = TestRandom(seed: seed)
                 for step in 300..<500 {
@@ -181,8 +181,8 @@ extension Keyspace {
         #expect(probe == nil)
     }
 
-    /// Large values, so that a key's versions fill several blocks, and small ones, so that one block has
-    /// more of them than a walk looks at in one go.
+    /// Large values make a key's versions fill several blocks. Small values put more versions in one block
+    /// than the iterator fetches at a time.
     @Test(arguments: [300, 3])
     func `history of many versions of a key comes back from a checkpoint`(valueCount: Int) throws {
         var keyspace = Keyspace()

@@ -3,13 +3,13 @@ import Testing
 
 @testable import Store
 
-/// Jobs as anyone would write them who had no care for speed: lists that are searched.
+/// A simple reference model of a job, based on linear search.
 private struct NaiveJob {
     struct Claim {
         var token: UInt64
         var worker: String
         var request: RequestID
-        /// When it ends unless it is prolonged.
+        /// The claim's deadline.
         var end: Int64
     }
     struct Part {
@@ -17,9 +17,9 @@ private struct NaiveJob {
         var wasTried = false
         var failures: UInt32 = 0
         var result: (token: UInt64, bytes: [UInt8])?
-        /// Since when it has had one claim, and no other.
+        /// The time since which the part has had exactly one claim.
         var soleSince: Int64 = 0
-        /// When it was first claimed, of the claims that it has.
+        /// The time of the part's oldest current claim.
         var since: Int64 = 0
     }
 
@@ -45,7 +45,7 @@ private struct NaiveJob {
     }
 }
 
-/// Random commands on a store and on the model, compared after each.
+/// Applies random commands to a store and the model, and compares them after each.
 private struct JobTrial {
     var store = TimedStore()
     var jobs: [JobID: NaiveJob] = [:]
@@ -54,7 +54,7 @@ private struct JobTrial {
     var requests: [RequestID] = []
     var greatest: UInt64 = 0
     var forgotten = 0
-    /// How often each thing happened: so that the trial is known to try something.
+    /// Counts each kind of event, to verify that the test exercises it.
     var seen: [String: Int] = [:]
 
     static let long: Int64 = 3_000_000
@@ -104,7 +104,7 @@ private struct JobTrial {
             seen["timed out", default: 0] += 1
         }
         store.pass(time)
-        // Only so much time makes the store forget jobs.
+        // Only a long interval makes the store remove finished jobs.
         if time >= Self.long { compare() }
     }
 
@@ -139,7 +139,7 @@ private struct JobTrial {
             ?? job.parts.firstIndex { $0.result == nil && $0.claims.isEmpty }
         guard let claimed else {
             #expect(open == nil)
-            // Whoever has had a part for twice as long is a straggler for certain.
+            // A claim that has lasted twice the backup time is certainly a straggler.
             let late = job.parts.contains { part in
                 part.claims.count == 1 && part.claims[0].worker != worker
                     && store.now - part.soleSince > 2 * job.new.backupAfter
@@ -290,7 +290,7 @@ private struct JobTrial {
         for step in 0..<1_600 {
             trial.step()
             if step % 8 == 0 { trial.compare() }
-            // So that what is finished is forgotten.
+            // Let finished jobs expire.
             if step % 200 == 199 { trial.pass(JobTrial.long) }
             if step % 40 == 0 {
                 let isSame = try trial.store.restore()
@@ -302,7 +302,7 @@ private struct JobTrial {
             + PartCause.allCases.map { "\($0)" }
         for what in wanted { #expect(trial.seen[what, default: 0] > 0, "\(what) never happened") }
         #expect(trial.forgotten > 20)
-        // Whatever is left is called off; then all is forgotten.
+        // Cancel the remaining jobs, and let all of them expire.
         for id in trial.jobs.keys.sorted() { trial.store.job(CancelJob(id)) }
         trial.store.pass(2 * Limits.finishedJobMilliseconds)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")

@@ -8,7 +8,7 @@ extension TimedStore {
         apply(.act(command), id: id)
     }
 
-    /// Begins a job of so many parts, each of which says its own place, and answers its id.
+    /// Starts a job with `count` parts, each with its index as payload, and returns its id.
     mutating func begin(_ count: UInt8, _ change: (inout NewJob) -> Void = { _ in }) -> JobID {
         begin(.list((0..<count).map { [$0] }), change)
     }

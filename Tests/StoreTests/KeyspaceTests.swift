@@ -117,7 +117,7 @@ import Testing
         for _ in 0..<200 { keyspace.put("a", "x", time: 1000) }
         #expect(keyspace.compactRevision == keyspace.revision - 50)
         #expect(keyspace.historyCount == 50)
-        // Time passes: all but the newest ten go, a few with each command.
+        // As time passes, all but the newest ten are compacted, a few per command.
         for step in 0..<40 { keyspace.apply(.increment(key: [1], by: 0), time: Int64(2000 + step)) }
         #expect(keyspace.compactRevision == keyspace.revision - 40 + 0)
         keyspace.apply(.increment(key: [1], by: 0), time: 9000)

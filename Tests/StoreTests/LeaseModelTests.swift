@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// Leases as anyone would write them who had no care for speed.
+/// A simple reference model of leases.
 struct NaiveLeases {
     struct Lease: Equatable {
         var timeToLive: Int64
@@ -36,7 +36,7 @@ struct NaiveLeases {
         }
     }
 
-    /// A key has left a lease.
+    /// Handles a key's detachment from a lease.
     private mutating func leave(_ id: String) {
         guard leases[id]?.isPrivate == true, !keys.values.contains(where: { $0.lease == id }) else { return }
         leases[id] = nil
@@ -74,14 +74,14 @@ struct NaiveLeases {
         var random: TestRandom
         var keyspace = Keyspace(limits: ModelTests.limits, leafCapacity: 3, innerCapacity: 4)
         var model = NaiveLeases()
-        /// Timers that ran once.
+        /// Timers that are no longer running.
         var oldTimers: [UInt64] = []
         var seen: [String: Int] = [:]
 
         init(seed: UInt64) { random = TestRandom(seed: seed) }
 
         mutating func id() -> String {
-            // Private leases have ids as well, which clients can read.
+            // Private leases also have ids, which clients can read.
             let known = model.leases.keys.sorted()
             if random.below(8) == 0, !known.isEmpty { return known[random.below(known.count)] }
             return LeaseModelTests.ids[random.below(5)]
@@ -191,7 +191,7 @@ struct NaiveLeases {
                     .lease(.revoked(keys: keys, holds: 0, revision: Revision(run.model.revision)))))
     }
 
-    /// Fires some timers that run, some that ran once and some that never did, in the right term or not.
+    /// Fires a mix of running, stopped and nonexistent timers, in the right or a wrong term.
     private static func fire(_ run: inout Run) {
         let running = run.model.leases.values.map(\.timer).sorted()
         var numbers: [UInt64] = []

@@ -4,12 +4,12 @@ import Testing
 @testable import Store
 
 extension Keyspace {
-    /// Carries out a command on leases as the next log entry.
+    /// Applies a lease command as the next log entry.
     @discardableResult mutating func lease(_ command: any LeaseAction, time: Int64 = 1000) -> Outcome {
         apply(.act(command), time: time)
     }
 
-    /// Grants a lease with this id, which is free.
+    /// Grants a lease with this id, which must be unused.
     @discardableResult mutating func grant(
         _ id: String, ttl: Int64 = 10_000, end: LeaseTerms.End = .delete
     ) -> Lease {
@@ -30,18 +30,18 @@ extension Keyspace {
             time: time)
     }
 
-    /// Says that timers have run out, in an entry of term 1, as the leader of `term`.
+    /// Fires timers as the leader of `term`, in a log entry of term 1.
     @discardableResult mutating func fire(_ numbers: [UInt64], term: Term = Term(1)) -> Outcome {
         apply(.coordinate(.timers(.fire(term: term, numbers))))
     }
 
-    /// The lease that a key is under.
+    /// Returns the id of a key's lease.
     func lease(ofKey key: String) -> String? { (try? row(Array(key.utf8)).get())??.lease }
 
-    /// The keys under a lease.
+    /// Returns the keys attached to a lease.
     func keys(under id: String) -> [String] { keys(ofLease: id).map(string) }
 
-    /// All changes from a revision on, as `3:a=1 4:-a(lease)`.
+    /// Formats all changes from a revision on, such as `3:a=1 4:-a(lease)`.
     func changeText(from revision: UInt64) -> String {
         var texts: [String] = []
         _ = changes(since: Revision(revision - 1)) { change in
@@ -54,7 +54,7 @@ extension Keyspace {
         return texts.joined(separator: " ")
     }
 
-    /// Checks that the rows of leases, their timers and the keys under them agree with each other.
+    /// Checks that the rows of leases, their timers and their keys are consistent.
     func checkLeases(
         _ place: @autoclosure () -> String = "", sourceLocation: SourceLocation = #_sourceLocation
     ) {

@@ -227,7 +227,7 @@ import Testing
 }
 
 @Suite struct PrivateLeaseTests {
-    /// A store with a key under a lease of its own.
+    /// Returns a store with a key that has a private lease.
     private func sample() -> (keyspace: Keyspace, id: String, timer: UInt64) {
         var keyspace = Keyspace()
         guard case .put(let outcome) = keyspace.put("k", "1", under: .own(milliseconds: 2_000)),
@@ -349,7 +349,7 @@ import Testing
         keyspace.fire([timer])
         restored.fire([timer])
         #expect(restored.digest == keyspace.digest && restored.text() == "k=1 own=1")
-        // Also that a lease was the cause of a deletion.
+        // The lease that caused a deletion survives a checkpoint too.
         #expect(try restored.restored().digest == restored.digest)
         keyspace.grant("b")
         restored.grant("b")

@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 extension TimedStore {
-    /// How a message stands with each of those whom it is for.
+    /// Sends a message and returns the delivery result for each recipient.
     fileprivate mutating func send(
         _ text: String, to names: [String], nodes: [String] = [], for timeToLive: Int64 = 60_000,
         id: RequestID? = nil
@@ -41,7 +41,7 @@ extension TimedStore {
         keyspace.loggedMessages(in: inbox, limit: .max) { _ in true }.map(\.number)
     }
 
-    /// What a store without a message takes up besides participants.
+    /// The number of message and inbox rows.
     fileprivate var inboxRows: Int {
         keyspace.coordination.count(RowKey(.loggedMessage))
             + keyspace.coordination.count(RowKey(.loggedInbox))
@@ -126,7 +126,7 @@ extension TimedStore {
         store.enter("a")
         _ = store.send("long", to: ["a"], for: 10_000)
         _ = store.send("short", to: ["a"], for: 1_000)
-        // The log's clock is an hour ahead once, and then stands still for as long.
+        // The log time jumps an hour ahead and then stays there for an hour.
         store.clockOffset = 3_600_000
         _ = store.send("later", to: ["a"], for: 2_000)
         store.clockOffset = 0
@@ -161,7 +161,8 @@ extension TimedStore {
         #expect(last == nil)
     }
 
-    /// Against a model: what was sent and neither taken nor over is there, in order, after checkpoints, too.
+    /// Compares with a model: every message that was neither consumed nor expired is present and in order,
+    /// even after checkpoints.
     @Test(arguments: 1...8) func `none is lost, repeated or out of order`(_ seed: Int) throws {
         struct Kept: Equatable {
             var text: String

@@ -3,11 +3,12 @@ import Testing
 
 @testable import Store
 
-/// Very many keys under leases that go at once.
+/// Tests the removal of many leased keys at once.
 @Suite struct ManyLeasedKeysTests {
     private static let count = Limits.detachedAtOnce + 100
 
-    /// Every other key below `t/` is under the lease `a`, the others have leases of their own.
+    /// Returns a store in which every second key below `t/` has the lease `a`, and the others have private
+    /// leases.
     private func filled(at level: FormatLevel) -> Keyspace {
         var keyspace = Keyspace()
         keyspace.agreedLevel = level
@@ -19,7 +20,7 @@ import Testing
         return keyspace
     }
 
-    /// Fires the timers of the sweep until there is none. Answers how many there were.
+    /// Fires the sweep's timers until none remains. Returns their number.
     private func sweep(_ keyspace: inout Keyspace) -> Int {
         var due: [UInt64] = []
         keyspace.coordination.forEachTimer { number, duration, _ in if duration == 1 { due.append(number) } }
@@ -99,7 +100,7 @@ import Testing
             keyspace.changeText(from: 10) == "10:-0(a) 10:-1(a) 10:-2(b) 10:-4(a) 10:5=v 10:-6(b) 10:-7(b)")
         #expect(keyspace.count == 2)
         keyspace.checkLeases()
-        // What was counted for the marks is what is freed with them.
+        // Freeing the tombstones subtracts exactly the bytes that were counted for them.
         keyspace.beginNewHistory()
         #expect(keyspace.historyBytes == 0 && keyspace.historyCount == 0)
     }

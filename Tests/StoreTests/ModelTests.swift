@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// The store as anyone would write it who had no care for speed: a list of all versions ever written.
+/// A simple reference model of the store: a list of all versions ever written.
 struct NaiveStore {
     struct Version {
         var key, value: [UInt8]
@@ -64,7 +64,7 @@ extension TestRandom {
 }
 
 @Suite struct ModelTests {
-    /// Bounds small enough that automatic compaction is always at work.
+    /// Limits that are small enough to keep automatic compaction running.
     static var limits: Limits {
         var limits = Limits()
         limits.minimumRevisions = 20
@@ -78,7 +78,7 @@ extension TestRandom {
     func `the store agrees with a list of all versions`(seed: UInt64) throws {
         var random = TestRandom(seed: seed)
         var limits = Self.limits
-        // So that history is often behind.
+        // Make the history backlog common.
         limits.deletionsAtOnce = Int(seed % 3)
         var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
         var model = NaiveStore()
@@ -106,7 +106,7 @@ extension TestRandom {
         #expect(keyspace.historyCount < 600)
     }
 
-    /// Does to the model what the store says it has done, and checks that it was right to.
+    /// Applies the store's outcome to the model and checks that it was correct.
     private func follow(_ operation: Operation, _ outcome: Outcome, _ model: inout NaiveStore) {
         let next = model.revision + 1
         switch (operation, outcome) {
@@ -202,7 +202,7 @@ extension TestRandom {
         }
     }
 
-    /// The store that comes out of a checkpoint, which must be the same in every way.
+    /// Restores the store from a checkpoint and checks that the result is identical.
     private func checkRestored(_ keyspace: Keyspace) throws -> Keyspace {
         let restored = try keyspace.restored(inChunksOf: 300)
         #expect(restored.digest == keyspace.digest)

@@ -3,12 +3,12 @@ import Testing
 
 @testable import Store
 
-/// Runs a table of operations, one a line, against a new store, and compares what each answers with what
-/// stands behind the bar. A line is blank, a remark after `#`, or one of
+/// Runs a table of operations, one per line, against a new store, and compares each result with the text
+/// after the bar. A line is blank, a comment after `#`, or one of
 ///
 ///     put KEY VALUE [GUARD] [prev]    guard: @REVISION, absent, exists
 ///     del KEY [GUARD] [prev] [must]
-///     delrange START END              an END of - is none
+///     delrange START END              an END of - is unbounded
 ///     incr KEY BY
 ///     batch KEY=VALUE…                create KEY=VALUE…
 ///     compact REVISION

@@ -129,7 +129,7 @@ import Testing
         }
     }
 
-    // MARK: Requests that wait
+    // MARK: Waiting requests
 
     static func acquire(_ owner: String, wait: Int64 = 60_000) -> Operation {
         .act(AcquireLock(SeatRequest(SeatName(.lock, "x"), owner: owner, wait: wait)))
@@ -163,7 +163,7 @@ import Testing
         #expect(try keyspace.restored().digest == keyspace.digest)
         let again = Self.apply(Self.acquire("b"), to: &keyspace, request: 5, key: "k")
         #expect(again == .replayed(end, original: Self.id(2)))
-        // It was carried out once: when it is given back, nobody else has it.
+        // The request was applied only once, so the lock has no holder after one release.
         _ = Self.apply(try Self.release(end), to: &keyspace, request: 6)
         #expect(keyspace.holders(of: SeatName(.lock, "x"), limit: 9).isEmpty)
     }
@@ -308,9 +308,9 @@ import Testing
         #expect(record.index == LogIndex(1) && record.verdict == .created)
     }
 
-    // MARK: For how long
+    // MARK: Retention
 
-    /// The number of the timer that counts the hours, found as a leader would.
+    /// Finds the hourly timer from the notifications, as a leader would.
     private static func hourTimer(_ keyspace: inout Keyspace) -> UInt64? {
         var armed: UInt64?
         for news in keyspace.takeNews() {

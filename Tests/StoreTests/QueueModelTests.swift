@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// Queues as anyone would write them who had no care for speed: lists that are searched.
+/// A simple reference model of queues, based on linear search.
 private struct NaiveQueues {
     struct Message {
         enum State { case ready, delayed, inFlight }
@@ -11,13 +11,13 @@ private struct NaiveQueues {
         var priority: UInt8
         var state = State.ready
         var attempts: UInt32 = 0
-        /// When the delay or the visibility ends.
+        /// The time at which the delay or the visibility timeout ends.
         var due: Int64 = .max
         var end: Int64 = .max
         var receipt: Receipt?
         var request: RequestID?
         var source: String?
-        /// When the timer of `due` was started, among all.
+        /// The sequence number of the timer for `due`.
         var armed = 0
     }
     struct Queue {
@@ -37,7 +37,7 @@ private struct NaiveQueues {
         return arms
     }
 
-    /// The messages that are ready, in the order in which they are handed out.
+    /// Returns the ready messages in delivery order.
     func ready(_ name: String) -> [Message] {
         guard let queue = queues[name] else { return [] }
         let ready = queue.messages.filter { $0.state == .ready }
@@ -86,7 +86,7 @@ private struct NaiveQueues {
         queues[grave, default: Queue()].messages.append(dead)
     }
 
-    /// Carries out all that is due up to a time.
+    /// Processes all timeouts up to a time.
     mutating func pass(until end: Int64) {
         while true {
             var next: (time: Int64, armed: Int, name: String, body: [UInt8], isEnd: Bool)?
@@ -119,7 +119,7 @@ private struct NaiveQueues {
     }
 }
 
-/// Random commands on a store and on the model, compared after each.
+/// Applies random commands to a store and the model, and compares them after each.
 private struct QueueTrial {
     var store = TimedStore()
     var model = NaiveQueues()
@@ -127,14 +127,15 @@ private struct QueueTrial {
     var receipts: [(queue: String, receipt: Receipt)] = []
     var requests: [RequestID] = []
     var bodies = 0
-    /// How often messages were handed out, dead and expired: so that the trial is known to try something.
+    /// Counts delivered, dead-lettered and expired messages, to verify that the test exercises them.
     var received = 0
 
     static let names = ["a", "b", "dead"]
 
     init(seed: UInt64) { random = TestRandom(seed: seed) }
 
-    // Everything but a time to live is a multiple of 10 ms, so that no two different things are due at once.
+    // Every duration except a time to live is a multiple of 10 ms, so that different kinds of timeout never
+    // coincide.
     mutating func step() {
         let name = Self.names[random.below(3)]
         switch random.below(100) {

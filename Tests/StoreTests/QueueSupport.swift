@@ -1,6 +1,6 @@
 @testable import Store
 
-// Short names for what tests ask of queues, and for what comes of it.
+// Test shorthands for queue commands and outcomes.
 
 extension AnyAction {
     static func configure(_ queue: String, _ settings: QueueSettings) -> AnyAction {

@@ -31,7 +31,7 @@ import Testing
         #expect(store.apply(put("a/2", 5)).denial == .overQuota(prefix: "a/", most: 20, used: 13))
         #expect(store.apply(put("a/2", 4)).denial == nil)
         #expect(store.apply(put("b", 100)).denial == nil)
-        // Less than there is always passes, also where there is too much already.
+        // A write that shrinks a value is always allowed, even over the quota.
         #expect(set("a/", 5, &store) == nil)
         #expect(store.apply(put("a/1", 9)).denial == nil && store.apply(put("a/1", 10)).denial != nil)
         #expect(store.apply(.deleteRange(.prefix(bytes("a/")))).denial == nil)
@@ -85,7 +85,7 @@ import Testing
         #expect(store.keyspace.quotas.map(\.prefix) == store.keyspace.quotas.map(\.prefix).sorted())
     }
 
-    /// Whatever is done, what is counted is what is there, and no write brings a prefix above its quota.
+    /// After any operation, the recorded usage is exact, and no write takes a prefix over its quota.
     @Test func `hold through any writes, and after a checkpoint`() throws {
         var random = SeededGenerator(seed: 7)
         var store = store(("a", 60), ("ab", 25), ("b", 0))

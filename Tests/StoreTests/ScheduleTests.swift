@@ -10,14 +10,14 @@ import Testing
         SchedulePlan(try Cron(times), NewTask(kind: kind, payload: [1]), skipsOverlap: skipsOverlap)
     }
 
-    /// A store whose clock shows a time.
+    /// Returns a store whose clock is set to a time.
     private func store(at time: String) -> TimedStore {
         var store = TimedStore()
         store.clockOffset = wallTime(time).milliseconds - store.now
         return store
     }
 
-    /// When the tasks of a kind were added.
+    /// Returns the times at which the tasks of a kind were added.
     private func times(_ store: TimedStore, _ kind: String = "k") -> [String] {
         store.keyspace.tasks(kind: kind, limit: 1_000).tasks.map {
             String($0.createdAt.rfc3339.prefix(19).suffix(8))
@@ -100,7 +100,7 @@ import Testing
     @Test func `a change keeps the next time if the times stay, and misses nothing`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         store.task(PutSchedule("s", try plan("* * * * *")))
-        // Due, but its timer has not fired yet.
+        // The schedule is due, but its timer has not fired yet.
         store.clockOffset += 30_000
         store.task(PutSchedule("s", try plan("* * * * *", "other")))
         store.pass(10)

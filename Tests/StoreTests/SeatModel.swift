@@ -2,7 +2,7 @@ import Primitives
 
 @testable import Store
 
-/// What locks, elections and semaphores ought to do, with arrays and without haste.
+/// A simple reference model of locks, elections and semaphores.
 struct SeatModel: Equatable {
     struct Party: Equatable {
         var request: UInt64
@@ -46,7 +46,7 @@ struct SeatModel: Equatable {
         things[request.seat] = thing
     }
 
-    /// Ends what is held or waited for by those whom it is said of.
+    /// Removes the holders and waiters that match the predicate.
     mutating func end(_ isEnded: (Party) -> Bool) {
         for name in things.keys {
             things[name]?.holders.removeAll { isEnded($0) }
@@ -63,7 +63,7 @@ struct SeatModel: Equatable {
         end { $0.lease == lease }
     }
 
-    /// Lets in whoever may be let in.
+    /// Grants the locks to all eligible waiters.
     mutating func settle() {
         for (name, var thing) in things {
             while let first = thing.queue.first {
@@ -80,7 +80,7 @@ struct SeatModel: Equatable {
 }
 
 extension Keyspace {
-    /// All holders and waiters as the rows tell them, in their order.
+    /// Returns the holders and waiters stored in the rows, in order.
     func claimRequests(of seat: SeatName) -> (holders: [UInt64], queue: [UInt64]) {
         var holders: [UInt64] = []
         var queue: [UInt64] = []
@@ -97,8 +97,8 @@ extension Keyspace {
         return (holders, queue)
     }
 
-    /// What is wrong with the rows of all things that are held; nil if each has those that belong to it, and
-    /// none is left over. No more than one lease, timer or request may be there for anything else.
+    /// Describes any inconsistency in the lock rows, or returns nil if none is missing or left over. At most
+    /// one lease, timer or request may belong to anything else.
     func flawOfSeats() -> String? {
         let rows = coordination
         var (holds, waiters, underLease, timers) = (0, 0, 0, rows.count(RowKey(.lease)))

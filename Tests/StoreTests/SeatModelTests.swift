@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// Random commands, against a model, with what must hold after each of them.
+/// Applies random commands, and checks the model and the invariants after each.
 struct SeatModelTests {
     private struct Run {
         var random: TestRandom
@@ -11,7 +11,7 @@ struct SeatModelTests {
         var twin = Keyspace()
         var model = SeatModel()
         var greatestToken: UInt64 = 0
-        /// What was promised to those who wait: to be told.
+        /// The waiting requests, each of which must eventually be notified.
         var waiting: Set<UInt64> = []
 
         init(seed: UInt64) { random = TestRandom(seed: seed) }
@@ -28,7 +28,7 @@ struct SeatModelTests {
             return outcome
         }
 
-        /// The number of the request that comes next.
+        /// The number of the next request.
         var next: UInt64 { keyspace.appliedIndex.rawValue }
 
         mutating func request() -> SeatRequest {
@@ -106,7 +106,7 @@ struct SeatModelTests {
             _ = apply(.act(BreakLock(name)))
         }
 
-        /// Lets some timers run out at once.
+        /// Fires several timers in one command.
         mutating func fire(_ count: Int) {
             var timers: [(number: UInt64, target: TimerTarget)] = []
             keyspace.coordination.forEach(RowKey(.timer)) { key, value in
@@ -129,7 +129,7 @@ struct SeatModelTests {
             _ = apply(.coordinate(.timers(.fire(term: Term(1), chosen.map { timers[$0].number }))))
         }
 
-        /// Compares with the model and looks at what must always hold.
+        /// Compares the store with the model and checks the invariants.
         mutating func check() {
             var told: [UInt64] = []
             for case .settled(let request, .seat) in keyspace.takeNews() { told.append(request.low) }

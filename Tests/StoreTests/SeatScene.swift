@@ -2,11 +2,11 @@ import Primitives
 
 @testable import Store
 
-/// A store in which somebody does things with locks, and what it tells of them, in short words.
+/// A store for lock tests that summarises outcomes and notifications as short strings.
 struct SeatScene {
     var keyspace = Keyspace(limits: Limits(), leafCapacity: 4, innerCapacity: 4)
     private(set) var requests: [RequestID: String] = [:]
-    /// What was told to those who waited, since it was looked at last.
+    /// The notifications to waiters since they were last read.
     private var told: [String] = []
 
     @discardableResult mutating func apply(_ operation: Operation, by owner: String = "") -> Outcome {
@@ -47,7 +47,7 @@ struct SeatScene {
             by: owner)
     }
 
-    /// The holder's token of a thing that one holds.
+    /// Returns the fencing token of a lock's holder.
     func token(_ seat: SeatName = SeatName(.lock, "x"), of owner: String? = nil) -> UInt64 {
         keyspace.holders(of: seat, limit: 100).first { owner == nil || $0.owner == owner }?.token ?? 0
     }
@@ -60,7 +60,7 @@ struct SeatScene {
         apply(.act(GrantLease(LeaseTerms(id: id, timeToLive: 5000, lockDelay: delay))))
     }
 
-    /// Lets timers run out, those whose target is `isWanted`, in one command.
+    /// Fires all timers whose target matches the predicate, in one command.
     mutating func fire(_ isWanted: (TimerTarget) -> Bool) {
         var numbers: [UInt64] = []
         keyspace.coordination.forEach(RowKey(.timer)) { key, value in
@@ -73,13 +73,13 @@ struct SeatScene {
 
     mutating func expire(_ leases: String...) { fire { target in leases.contains { target == .lease($0) } } }
 
-    /// What was told to those who waited, since it was asked last.
+    /// Returns and clears the notifications to waiters.
     mutating func news() -> String {
         defer { told = [] }
         return told.joined(separator: "; ")
     }
 
-    /// Holders and queue, such as `a b | c`.
+    /// Formats the holders and the queue, such as `a b | c`.
     func text(_ seat: SeatName = SeatName(.lock, "x")) -> String {
         let holders = keyspace.holders(of: seat, limit: 100).map(\.owner)
         let queue = keyspace.queue(of: seat, limit: 100).map(\.owner)

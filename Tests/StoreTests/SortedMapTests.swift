@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// An element for tests: text, and a number that says which of several at the same place it is.
+/// A test element: a key, and a number that distinguishes elements with the same key.
 final class Word {
     let bytes: [UInt8]
     let mark: Int
@@ -15,7 +15,7 @@ final class Word {
 
 enum ByWord: SortOrder {
     static func place(of word: Word) -> Place {
-        // The array lives as long as the word, and an array's bytes do not move while nobody writes to it.
+        // The array lives as long as the element, and its storage does not move unless it is mutated.
         Place(word.bytes.withUnsafeBytes { $0 })
     }
 }
@@ -40,7 +40,7 @@ extension SortedMap where Order == ByWord {
         return found
     }
 
-    /// Looks at every node: order, prefixes, common bytes, separators, depth and sizes.
+    /// Checks every node's order, prefixes, common bytes, separators, depth and size.
     func check() -> String? {
         var depths: [Int] = []
         var total = 0
@@ -87,7 +87,7 @@ extension SortedMap where Order == ByWord {
     }
 }
 
-/// Every order of `elements`, one after another (Heap's algorithm).
+/// Calls `body` with every permutation of `elements` (Heap's algorithm).
 func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
     var elements = elements
     func permute(_ count: Int) {
@@ -117,8 +117,8 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
             if problem != nil || map.words() != Array(Self.keys[0..<6]) {
                 Issue.record("\(insertion): \(problem ?? "wrong words")")
             }
-            // All orders of deletion for each order of insertion would be 518,400: the first and last
-            // deletions tell most, so rotate instead.
+            // All pairs of insertion and deletion orders would be 518,400 cases. The first and last deletions
+            // matter most, so use rotations instead.
             for turn in 0..<6 {
                 var copy = map
                 for step in 0..<6 {
@@ -133,7 +133,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
 
     @Test(arguments: [(2, 4), (3, 4), (5, 4)])
     func `every order of deletion empties a deep tree`(leaf: Int, inner: Int) {
-        // 24 elements make three levels; the seven deleted are spread over it.
+        // 24 elements make three levels, and the seven deleted ones are spread across the tree.
         var full = SortedMap<ByWord>(leafCapacity: leaf, innerCapacity: inner)
         let keys = (0..<24).map { Array("key".utf8) + [UInt8($0)] }
         for key in keys { full.insert(Word(key)) }
@@ -209,7 +209,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         var random = SeededGenerator(seed: tenths)
         let chosen = keys.filter { _ in random.next() % 10 < tenths }
         var cursor = SortedMap<ByWord>.Cursor(full)
-        // Some that are looked for are not there.
+        // Some of the searched keys do not exist.
         let found = chosen.flatMap { $0[2] % 4 == 3 ? [$0, $0 + [0]] : [$0] }
             .compactMap { key in key.withUnsafeBytes { cursor.find(Place($0)) } }
         var map = full
@@ -269,7 +269,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         for count in 0...64 {
             let node = TreeNode.make(isLeaf: true, capacity: 64)
             let view = NodeView(node)
-            // Small numbers, so that there are equal ones; the last ones at the very end.
+            // Small numbers produce duplicates. The last few are the maximum value.
             var prefixes = (0..<count).map { _ in UInt64(random.below(max(1, count))) * 2 + 1 }.sorted()
             for place in prefixes.indices.suffix(random.below(3)) { prefixes[place] = .max }
             for (slot, prefix) in prefixes.enumerated() { view.setPrefix(slot, prefix) }
@@ -284,7 +284,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         }
     }
 
-    /// Without the first key, the bytes that all have in common would be stripped.
+    /// Without the first key, the common prefix would be stripped.
     @Test(arguments: [[], [0], [255]] as [[UInt8]])
     func `keys whose prefixes are equal, and the greatest there are, are told apart`(first: [UInt8]) {
         var map = SortedMap<ByWord>(leafCapacity: 16, innerCapacity: 4)

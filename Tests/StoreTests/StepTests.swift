@@ -3,11 +3,11 @@ import Testing
 
 @testable import Store
 
-/// The steps of leases and contenders: what is stated is what is told, and how it comes to that.
+/// Checks that the reported transitions of leases and lock contenders match their specifications.
 struct StepTests {
     private let lock = SeatName(.lock, "x")
 
-    /// The steps since they were looked at last, in short words.
+    /// Formats and clears the recorded transitions.
     private func steps(_ store: inout TimedStore) -> String {
         defer { store.steps.removeAll() }
         return store.steps.map(Self.text).joined(separator: "; ")
@@ -76,7 +76,7 @@ struct StepTests {
         store.pass(1_500)
         #expect(Set(steps(&store).split(separator: ";").map { $0.drop { $0 == " " } }).count == 3)
         #expect(store.keyspace.lease("t") == nil)
-        // A lease of its own ends with the lock.
+        // A private lease ends with its lock.
         store.apply(acquire("p", lease: nil))
         #expect(store.steps.count == 2)
         store.apply(.act(ReleaseLock(lock, token: token(store))))

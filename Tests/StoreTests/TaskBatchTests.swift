@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 @Suite struct TaskBatchTests {
-    /// Tasks that come after each other, by their places.
+    /// Returns a batch of tasks with the given dependencies, by index.
     private func batch(_ after: [Int]...) throws -> TaskBatch {
         try TaskBatch(after.map { TaskBatch.Item(NewTask(kind: "k"), after: $0) })
     }
@@ -23,7 +23,7 @@ import Testing
 
     @Test func `tasks may come after each other in any order of the list`() throws {
         var store = TimedStore()
-        // The first after the last, the last after the one in between.
+        // The first task depends on the third, and the third on the second.
         let ids = added(store.task(AddTaskBatch(try batch([2], [], [1], [])))).map(\.id)
         #expect(ids == ids.sorted() && ids.count == 4)
         #expect(ids.map { store.state($0) } == [.waiting, .ready, .waiting, .ready])
@@ -43,7 +43,7 @@ import Testing
         }
         #expect(circle([0]) == [0])
         #expect(circle([1], [2], [0]) == [0, 1, 2])
-        // The first two come after the circle and are not on it.
+        // The first two tasks depend on the cycle but are not part of it.
         #expect(circle([1], [3], [], [2, 4], [5], [3]) == [3, 4, 5])
         #expect(circle([1, 2], [3], [3], []) == nil)
     }
@@ -104,7 +104,7 @@ import Testing
         let bytes = writer.take()
         var reader = ByteReader(bytes)
         #expect(try CoordinationCommand(reading: &reader) == .act(AnyAction(AddTaskBatch(list))))
-        // The place that the first comes after, in the byte after the count of them.
+        // Find the byte after the dependency count, which holds the first task's dependency index.
         let place = try #require(
             bytes.indices.first { place in
                 var other = bytes

@@ -3,20 +3,20 @@ import Testing
 
 @testable import Store
 
-/// Tasks as anyone would write them who had no care for speed: a dictionary that is searched.
+/// A simple reference model of tasks, based on linear search.
 private struct NaiveTasks {
     struct Record {
         var id: TaskID
         var new: NewTask
         var state = TaskState.ready
         var attempts: UInt32 = 0
-        /// Its place among others of its priority.
+        /// The due time, which orders tasks of equal priority.
         var due: Int64
-        /// Until when it waits, or is claimed.
+        /// The time at which the wait or the claim ends.
         var end = Int64.max
         var token: UInt64 = 0
         var worker: String?
-        /// Whether the claim counts for the worker's registration.
+        /// Whether the claim belongs to a registered worker.
         var isRegistered = false
         var request: RequestID?
         var finishedAt: Int64?
@@ -36,7 +36,7 @@ private struct NaiveTasks {
         tasks.values.filter { $0.state == .claimed && $0.isRegistered && $0.worker == worker }
     }
 
-    /// What a claim would hand out, in its order.
+    /// Returns the tasks that a claim would get, in order.
     func claimable(_ name: String, _ kinds: [String], _ maximum: Int) -> [Record] {
         let worker = workers[name]
         let room = min(maximum, (worker?.capacity ?? maximum) - (worker == nil ? 0 : held(by: name).count))
@@ -78,7 +78,7 @@ private struct NaiveTasks {
         for task in held { takeBack(task.id, at: now) }
     }
 
-    /// Carries out all that is due up to a time.
+    /// Processes all timeouts up to a time.
     mutating func pass(until end: Int64) {
         while true {
             let task = tasks.values.filter { $0.end <= end }.min { $0.end < $1.end }
@@ -99,7 +99,7 @@ private struct NaiveTasks {
     }
 }
 
-/// Random commands on a store and on the model, compared after each.
+/// Applies random commands to a store and the model, and compares them after each.
 private struct TaskTrial {
     var store = TimedStore()
     var model = NaiveTasks()
@@ -107,14 +107,15 @@ private struct TaskTrial {
     var tokens: [(id: TaskID, token: UInt64)] = []
     var requests: [RequestID] = []
     var greatest: UInt64 = 0
-    /// How often each thing happened: so that the trial is known to try something.
+    /// Counts each kind of event, to verify that the test exercises it.
     var seen: [String: Int] = [:]
 
     static let workers = ["w", "v", "u"]
 
     init(seed: UInt64) { random = TestRandom(seed: seed) }
 
-    // Leases end at other milliseconds than anything else, so that no claim ends for two reasons at once.
+    // Leases expire at different milliseconds from everything else, so that no claim ends for two reasons at
+    // once.
     mutating func step() {
         switch random.below(100) {
         case 0..<28: add()
@@ -323,7 +324,7 @@ private struct TaskTrial {
     mutating func compare() {
         for (id, task) in model.tasks {
             guard let kept = store.keyspace.task(id) else {
-                // Kept for an hour at least, and an eighth of that longer at most.
+                // Finished tasks are retained for an hour, plus at most an eighth of that.
                 #expect((task.finishedAt ?? .max) <= store.now - Limits.finishedTaskMilliseconds)
                 model.tasks[id] = nil
                 model.forgotten += 1
@@ -362,7 +363,7 @@ private struct TaskTrial {
         for step in 0..<1_500 {
             trial.step()
             if step % 3 == 0 { trial.compare() }
-            // So that what is finished is forgotten.
+            // Let finished tasks expire.
             if step % 250 == 249 { trial.pass(2_000_000) }
             if step % 50 == 0 {
                 let isSame = try trial.store.restore()
@@ -373,7 +374,7 @@ private struct TaskTrial {
             #expect(trial.seen[what, default: 0] > 0, "\(what) never happened")
         }
         #expect(trial.model.forgotten > 20)
-        // Whatever waits ends by itself or is called off; then all is forgotten.
+        // Cancel the remaining tasks, and let all of them expire.
         for id in trial.model.tasks.keys.sorted() { trial.store.task(CancelTask(id)) }
         trial.store.pass(2 * Limits.finishedTaskMilliseconds)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")

@@ -8,7 +8,7 @@ extension TimedStore {
         apply(.act(command), id: id)
     }
 
-    /// Adds a task, and says which it is; the task 0 if it was refused.
+    /// Adds a task and returns its id, or id 0 if it was rejected.
     mutating func add(_ kind: String = "k", _ change: (inout NewTask) -> Void = { _ in }) -> TaskID {
         var new = NewTask(kind: kind, payload: Array("do".utf8))
         change(&new)

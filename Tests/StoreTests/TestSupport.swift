@@ -2,14 +2,14 @@ import Primitives
 
 @testable import Store
 
-/// Random keys and numbers that depend on a seed alone.
+/// A seeded generator of random keys and numbers.
 struct TestRandom {
     private var generator: SeededGenerator
     init(seed: UInt64) { generator = SeededGenerator(seed: seed) }
 
     mutating func below(_ bound: Int) -> Int { Int(generator.next(below: UInt64(bound))) }
 
-    /// Few enough keys that they meet again, with shared beginnings of several lengths.
+    /// Returns a key from a set that is small enough for repeats, with common prefixes of several lengths.
     mutating func key() -> [UInt8] {
         let folders = ["", "a/", "a/b/", "users/profile/0000", "zz", "\u{0}"]
         var key = Array(folders[below(folders.count)].utf8)
@@ -43,7 +43,7 @@ extension Keyspace {
         apply(.delete(key: Array(key.utf8), guard: nil, returnPrevious: false, mustExist: false))
     }
 
-    /// All keys and values of a range as `a=1 b=2`.
+    /// Formats the keys and values of a range, such as `a=1 b=2`.
     func text(
         _ range: KeyRange = .all, at revision: UInt64? = nil, limit: Int = .max, after: String? = nil,
         descending: Bool = false
@@ -59,7 +59,7 @@ extension Keyspace {
         }
     }
 
-    /// The bytes of a checkpoint.
+    /// Returns the bytes of a checkpoint.
     func checkpoint(configuration: [UInt8] = [7, 7]) -> [UInt8] {
         var writer = CheckpointWriter(self, cluster: ClusterID(99), configuration: configuration)
         var bytes: [UInt8] = []
@@ -67,7 +67,7 @@ extension Keyspace {
         return bytes
     }
 
-    /// The state that a checkpoint of this one gives, read in chunks of `size` bytes.
+    /// Writes a checkpoint and restores it, reading chunks of `size` bytes.
     func restored(inChunksOf size: Int = 1000) throws -> Keyspace {
         try Keyspace.restored(checkpoint(), inChunksOf: size, limits: limits)
     }

@@ -3,19 +3,19 @@ import Testing
 
 @testable import Store
 
-/// When each revision was committed, as a list.
+/// A reference list of the commit time of each revision.
 private struct Times {
-    /// By revision, from 2 on; revision 1 is the empty store.
+    /// Starts at revision 2, because revision 1 is the empty store.
     var list: [(revision: UInt64, time: Int64)] = []
 
-    /// The last revision that is not after an instant.
+    /// Returns the last revision at or before an instant.
     func revision(notAfter instant: Int64) -> UInt64 {
         list.last { $0.time <= instant }?.revision ?? 1
     }
 }
 
 @Suite struct `Time travel` {
-    /// A store whose clock often stands still and sometimes goes back, compacted now and then.
+    /// Runs a store whose clock often pauses and sometimes goes back, with occasional compactions.
     private static func run(
         seed: UInt64, steps: Int = 250, _ check: (Keyspace, Times, inout TestRandom) throws -> Void
     ) rethrows {
@@ -49,7 +49,7 @@ private struct Times {
                 let wanted = times.revision(notAfter: instant)
                 guard let found else {
                     refusals += 1
-                    // It may be that the compact revision would be the answer, never a later one.
+                    // A rejected time may resolve to the compact revision, but never to a later one.
                     #expect(wanted <= keyspace.compactRevision.rawValue)
                     let oldest = try #require(keyspace.oldestTime)
                     #expect(instant < oldest.milliseconds)
@@ -58,7 +58,7 @@ private struct Times {
                 #expect(found.rawValue == wanted)
                 #expect(found >= keyspace.compactRevision)
             }
-            // At each commit time it is the last revision of that time.
+            // Each commit time resolves to the last revision with that time.
             for (revision, time) in times.list where revision > keyspace.compactRevision.rawValue {
                 #expect(keyspace.time(of: Revision(revision))?.milliseconds == time)
                 let found = keyspace.revision(notAfter: WallTime(milliseconds: time))
@@ -133,7 +133,7 @@ private struct Times {
         #expect(kinds == [.added, .changed, .deleted])
     }
 
-    /// By two full reads.
+    /// Computes the difference from two full reads.
     private static func difference(
         _ keyspace: Keyspace, _ range: KeyRange, _ from: Revision, _ to: Revision
     ) throws -> [String] {
@@ -183,7 +183,7 @@ private struct Times {
         }
     }
 
-    // MARK: Bounds of history
+    // MARK: History retention
 
     private func set(_ keyspace: inout Keyspace, _ change: (inout HistoryCommand) -> Void) -> Outcome {
         var command = HistoryCommand()
@@ -209,7 +209,7 @@ private struct Times {
             let done = keyspace.compactRevision
             keyspace.put("k\(number % 7)", "y", time: 400)
             restored.put("k\(number % 7)", "y", time: 400)
-            // In small steps: four, and two for each change.
+            // Compaction is incremental: four steps, plus two per change.
             #expect(keyspace.compactRevision.rawValue <= max(done.rawValue, 1) + 6)
         }
         #expect(keyspace.digest == restored.digest)

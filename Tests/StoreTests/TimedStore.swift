@@ -3,25 +3,24 @@ import Testing
 
 @testable import Store
 
-/// A store with a clock of its own, which fires timers when they have run out, and keeps what is told to
-/// those who wait.
+/// A store with a simulated clock. It fires expired timers and records the notifications.
 struct TimedStore {
     var keyspace = Keyspace(limits: Limits(), leafCapacity: 4, innerCapacity: 4)
-    /// Milliseconds.
+    /// The monotonic time in milliseconds.
     private(set) var now: Int64 = 1_000_000
-    /// What the clock shows more than that, in milliseconds: it can be set.
+    /// The adjustable offset of the wall clock from `now`, in milliseconds.
     var clockOffset: Int64 = 0
-    /// When each running timer runs out.
+    /// The deadline of each running timer.
     private(set) var deadlines: [UInt64: Int64] = [:]
-    /// What became of requests that waited.
+    /// The final outcomes of waiting requests.
     var settled: [RequestID: CoordinationOutcome] = [:]
-    /// The rows that were said to have changed.
+    /// The rows that were reported as changed.
     var changed: [RowKey] = []
-    /// What was said to all nodes.
+    /// The broadcast announcements.
     var announced: [(request: RequestID, said: Announcement)] = []
-    /// Logged messages that came to their end.
+    /// The logged messages that were consumed or expired.
     var ended: [(number: UInt64, wasTaken: Bool)] = []
-    /// The steps that leases and contenders took.
+    /// The recorded state transitions.
     var steps: [CoordinationStep] = []
     private var lastRequest: UInt64 = 0
 
@@ -57,7 +56,7 @@ struct TimedStore {
         return outcome
     }
 
-    /// Whether an outcome is the same after it was written and read.
+    /// Returns whether an outcome survives an encoding round trip.
     private static func isKept(_ outcome: Outcome) -> Bool {
         var writer = ByteWriter()
         outcome.encode(into: &writer)
@@ -73,10 +72,10 @@ struct TimedStore {
         apply(.barrier(command), id: id)
     }
 
-    /// The next time at which a timer runs out.
+    /// The earliest timer deadline.
     var nextDeadline: Int64? { deadlines.values.min() }
 
-    /// Lets time pass and fires what runs out meanwhile, one timer a command, in its order.
+    /// Advances the clock and fires the expired timers in order, one per command.
     mutating func pass(_ milliseconds: Int64) {
         let end = now + milliseconds
         while let next = nextDeadline, next <= end {
@@ -87,7 +86,7 @@ struct TimedStore {
         now = end
     }
 
-    /// Goes on from a checkpoint; false if that is not the same state.
+    /// Replaces the state with one restored from a checkpoint. Returns false if they differ.
     mutating func restore() throws -> Bool {
         let restored = try keyspace.restored(inChunksOf: 700)
         var running: Set<UInt64> = []
@@ -112,7 +111,7 @@ struct TimedStore {
         return self.queue(action, id: id).given(ReceivedMessages.self)?.items ?? []
     }
 
-    /// `ready/in flight/delayed` of a queue.
+    /// Formats a queue's counts as `ready/in flight/delayed`.
     func counts(_ name: String) -> String {
         guard let queue = keyspace.queue(name) else { return "none" }
         return "\(queue.ready)/\(queue.inFlight)/\(queue.delayed)"

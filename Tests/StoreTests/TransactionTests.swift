@@ -193,7 +193,8 @@ extension Transaction.Step {
 
     // MARK: - Against a model
 
-    /// Carries a transaction out in the plainest way: conditions first, then step by step.
+    /// A simple reference model of transactions: it evaluates the conditions, then applies the steps in
+    /// order.
     private struct Model {
         var items: [[UInt8]: (value: [UInt8], created: UInt64, written: UInt64, version: UInt64)] = [:]
         var revision: UInt64 = 1
@@ -222,7 +223,7 @@ extension Transaction.Step {
             }
         }
 
-        /// What each chosen step that reads finds.
+        /// Applies the selected steps and returns the results of the reads.
         mutating func carryOut(_ steps: [Transaction.Step]) -> [String] {
             let before = self
             var read: [String] = []

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Store
 
-/// A clock that was two hours ahead is set right.
+/// Tests the correction of a clock that was two hours ahead.
 struct TurnBackTests {
     private static let hours: Int64 = 7_200_000
     /// 2026-12-23T14:00:00Z.
@@ -46,7 +46,7 @@ struct TurnBackTests {
         #expect(store.times == [0, 10, 20.5, 31, 40])
         let instant = WallTime(milliseconds: Self.start.milliseconds + 35_000)
         #expect(store.keyspace.revision(notAfter: instant) == Revision(5))
-        // None comes to stand before an older one.
+        // The times remain sorted.
         store.put(at: 7_201)
         store.turnBack(to: 39)
         #expect(store.times == [0, 10, 20.5, 31, 31, 39])
@@ -69,7 +69,7 @@ struct TurnBackTests {
             let plan = SchedulePlan(try Cron(times), NewTask(kind: name))
             store.apply(.act(PutSchedule(name, plan)), at: 0)
         }
-        // It is 14:00, and the clock says 16:00.
+        // The true time is 14:00, but the clock shows 16:00.
         var timer: UInt64 = 0
         for case .armed(let number, _) in store.keyspace.takeNews() { timer = number }
         store.apply(.coordinate(.timers(.fire(term: Term(1), [timer]))), at: 7_200)

@@ -4,7 +4,7 @@ import Testing
 @testable import Telemetry
 
 @Suite struct LatencyHistogramTests {
-    /// The nearest-rank quantile of numbers that are all kept.
+    /// Returns the exact nearest-rank quantile of the sorted values.
     private func exact(_ sorted: [UInt64], _ fraction: Double) -> UInt64 {
         let rank = max(1, Int((fraction * Double(sorted.count) * (1 - 1e-12)).rounded(.up)))
         return sorted[rank - 1]
@@ -16,7 +16,7 @@ import Testing
         var histogram = LatencyHistogram()
         var numbers: [UInt64] = []
         for _ in 0..<5000 {
-            // Spread over many magnitudes, as latencies with a long tail are.
+            // Spread the values over many orders of magnitude, like long-tailed latencies.
             let number = generator.next() >> generator.next(below: 60)
             numbers.append(number)
             histogram.record(number)

@@ -40,7 +40,7 @@ import Testing
         var ends: [Int32] = [-1, -1]
         try #require(pipe(&ends) == 0)
         defer { for end in ends { close(end) } }
-        // The end that is written to blocks, as standard error does.
+        // The write end blocks, as standard error does.
         try #require(fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0)
         let sink = try LogSink(descriptor: ends[1], capacity: 100)
         var logger = Logger(label: "test") { _ in
@@ -68,7 +68,7 @@ import Testing
         #expect(sink.dropped == 0)
     }
 
-    /// What is in a pipe that does not block.
+    /// Reads the available contents of a non-blocking pipe.
     private func read(_ descriptor: Int32) -> String {
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         let count = Glibc.read(descriptor, &buffer, buffer.count)

@@ -1,12 +1,12 @@
-// Imports point only downwards. The compiler holds the package's own modules to Package.swift; this holds
-// Package.swift to the table below, and the toolchain's modules to it as well.
+// Imports point only to lower layers. The compiler checks the package's modules against Package.swift; these
+// tests check Package.swift and the imports of toolchain modules against the table below.
 
 import Testing
 
-/// What each target may import.
+/// The modules that each target may import.
 ///
-/// The order is that of the layers: a target may only name targets of earlier layers. Those in one layer do not know
-/// each other.
+/// The entries are ordered by layer: a target may import only targets of earlier layers, not those of its
+/// own.
 private let layers: [[String: (own: [String], toolchain: [String])]] = [
     [
         "CChecksum": ([], []), "CPlatform": ([], []), "CCurl": ([], []), "COpenAPI": ([], []),
@@ -119,29 +119,29 @@ private let layers: [[String: (own: [String], toolchain: [String])]] = [
     ],
 ]
 
-/// Where a target may use a toolchain module although the rest of it may not.
+/// The only files of a target that may import a given module.
 private let onlyIn: [String: [String: Set<String>]] = [
-    // The disk of the operating system, and a thread that waits for it.
+    // File system access, and a thread that blocks on it.
     "NodeRuntime": [
         "Glibc": [
             "PosixDisk.swift", "UntouchedDisk.swift", "Sleep.swift", "SecretFiles.swift", "ClusterKeys.swift",
             "AuditFile.swift", "BackupInput.swift", "BackupPlace.swift", "S3Credentials.swift",
         ],
-        // Who may ask what is decided on the node's thread, by what another one has read.
+        // Authorization runs on the node's thread, using data that another thread has read.
         "Synchronization": [
             "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift", "DigestJob.swift",
             "Discovery.swift", "Bucket.swift", "PeerKeyring.swift",
         ],
-        // Backups go to a bucket with it; peers are spoken to by PeerTransport, which is told what to show.
+        // Used for S3 backups. Peer traffic goes through PeerTransport, which is given the credentials.
         "Curl": [
             "S3Client.swift", "PeerCredentials.swift", "PeerProbe.swift", "RunNode.swift",
             "SecretClient.swift",
             "SecretExchange.swift",
         ],
     ],
-    // The environment of the process.
+    // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],
-    // One call to the system for each readable or writable socket: a wrapper would only rename it.
+    // One system call per readable or writable socket; a wrapper would add nothing.
     "HTTPServer": ["Glibc": ["Sockets.swift", "Acceptor.swift"]],
     // The sink: a thread writes lines to standard error.
     "Telemetry": ["Glibc": ["LogHandler.swift"], "Synchronization": ["LogHandler.swift"]],
@@ -206,7 +206,10 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
                     }
                 return isAllowed
                     ? nil
-                    : "\(found.file.path):\(found.line): \(found.file.target) may not import \(found.module) here"
+                    : """
+                    \(found.file.path):\(found.line): \(found.file.target) may not import \(found.module) \
+                    here
+                    """
             })
     }
 
@@ -221,7 +224,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         var unused: [String] = []
         for (target, allowed) in table.sorted(by: { $0.key < $1.key }) {
             let used = Set(Self.imports.filter { $0.file.target == target }.map(\.module))
-            // C targets have no imports to look at.
+            // C targets have no imports to check.
             guard !used.isEmpty else { continue }
             for module in allowed.own + allowed.toolchain where !used.contains(module) {
                 unused.append("\(target) does not use \(module)")
@@ -244,7 +247,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         #expect(seen.sorted() == table.keys.sorted())
     }
 
-    /// The arguments of every call that begins so.
+    /// Returns the arguments of every call that starts with one of `openings`.
     private static func calls(in text: String, of openings: [String]) -> [String] {
         var result: [String] = []
         var rest = Substring(text)
@@ -270,7 +273,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
             .filter { $0.offset % 2 == 1 }.map { String($0.element) }
     }
 
-    /// What stands in a declaration's first list. A library of the system has none.
+    /// Returns the entries of a declaration's first array. A system library has none.
     private static func dependencies(of declaration: String) -> [String] {
         guard !declaration.contains("providers:"), let start = declaration.firstIndex(of: "[") else {
             return []
@@ -285,7 +288,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
 }
 
 extension StringProtocol {
-    /// Where a text stands first.
+    /// Returns the range of the first occurrence of `text`.
     fileprivate func range(of text: String) -> Range<Index>? {
         var start = startIndex
         while start < endIndex {

@@ -1,11 +1,11 @@
-// The shape of the sources: sizes, marks of unfinished work, reasons beside what the compiler can't check.
-// The lists of exceptions may only become shorter.
+// Source hygiene: size limits, markers of unfinished work, and justifications for unsafe constructs. The
+// exception lists may only shrink.
 
 import Testing
 
 @Suite struct ShapeTests {
     private static let swift = Repository.sources.filter(\.isSwift)
-    /// Sources, tests and everything that is shipped or read beside them.
+    /// The sources, the tests, and the other shipped files.
     private static let everything =
         Repository.sources + Repository.tests + Repository.files(under: "docker")
         + Repository.files(under: "openapi")
@@ -13,7 +13,7 @@ import Testing
             Repository.read(path).map { SourceFile(path: path, text: $0) }
         }
 
-    /// One line for each line of these files in which something is found.
+    /// Returns a message for each line of these files that the closure flags.
     private static func find(in files: [SourceFile], _ what: (Substring) -> String?) -> [String] {
         files.flatMap { file in
             file.lines.enumerated().compactMap { place, line in
@@ -38,7 +38,7 @@ import Testing
             })
     }
 
-    /// Lines that are longer for a reason.
+    /// Files that may have longer lines, with the reason.
     private static let wideFiles: [String: String] = [
         "Sources/Server/API/Help/Help.swift": "text as a terminal shows it"
     ]
@@ -46,13 +46,13 @@ import Testing
     @Test func `no line is longer than 110 columns`() {
         expectNone(
             Self.find(in: Self.swift.filter { Self.wideFiles[$0.path] == nil }) { line in
-                // Only what has that many bytes can have that many columns.
+                // Check the byte count first, which is cheaper than counting characters.
                 line.utf8.count > 110 && line.count > 110 ? "\(line.count) columns" : nil
             })
         expectNone(Self.wideFiles.keys.sorted().filter { path in !Self.swift.contains { $0.path == path } })
     }
 
-    /// Functions that are longer for a reason, with how long they may be.
+    /// Functions that may be longer, with their limit and the reason.
     private static let longFunctions: [String: (lines: Int, reason: String)] = [:]
 
     @Test func `no function is longer than 100 lines`() {
@@ -118,9 +118,9 @@ import Testing
             })
     }
 
-    // MARK: Reasons
+    // MARK: Justifications
 
-    /// What the compiler takes on trust needs a reason beside it.
+    /// Constructs that the compiler can't check need an explanatory comment.
     @Test(arguments: [
         "@unchecked Sendable", "nonisolated(unsafe)", "try!", "as!", "unsafeBitCast", "@preconcurrency",
     ])
@@ -129,7 +129,7 @@ import Testing
         for file in Self.swift {
             let lines = file.lines
             for (place, line) in lines.enumerated() where line.contains(mark) && line.code.contains(mark) {
-                // Several in a row share the reason of the first.
+                // Consecutive uses share the first one's comment.
                 var first = place
                 while first > 0, lines[first - 1].code.contains(mark) { first -= 1 }
                 let isExplained =
@@ -167,7 +167,7 @@ import Testing
 
     // MARK: Documents
 
-    /// Targets whose one or two concerns their comments explain well enough.
+    /// Small targets that their comments document sufficiently.
     private static let small: [String: String] = [
         "CChecksum": "one C function",
         "CMemory": "one C function",
@@ -205,15 +205,15 @@ import Testing
     }
 }
 
-/// A function as it stands in a file.
+/// A function's location and length in a file.
 private struct Function {
     var name: String
     /// The line of its declaration.
     var line: Int
-    /// How many lines it has, with declaration and closing brace.
+    /// The number of lines, including the declaration and the closing brace.
     var count: Int
 
-    /// Functions and initializers, told by the indentation that the formatter gives them.
+    /// Finds functions and initializers by the indentation that the formatter gives them.
     static func all(in file: SourceFile) -> [Function] {
         let lines = file.lines
         return lines.indices.compactMap { place in

@@ -1,18 +1,18 @@
-// The repository's own text, as these tests see it. Read with the C library alone, so that the tests start at once.
+// Access to the repository's files. Uses only the C library, so that the tests start quickly.
 
 import Glibc
 import Testing
 
 /// A file of the repository.
 struct SourceFile: Sendable {
-    /// As seen from the top of the repository.
+    /// The path relative to the repository root.
     let path: String
     let text: String
 
-    /// Without line ends; numbered from 1 in reports.
+    /// The lines without line feeds. Reports number them from 1.
     var lines: [Substring] { text.split(separator: "\n", omittingEmptySubsequences: false) }
     var name: String { String(path.split(separator: "/").last ?? "") }
-    /// The target it belongs to, if it is below `Sources`: the folder in a layer's folder.
+    /// The file's target, if it is below `Sources`: the directory inside a layer's directory.
     var target: String { String(path.split(separator: "/").dropFirst(2).first ?? "") }
     var isSwift: Bool { path.hasSuffix(".swift") }
 }
@@ -38,7 +38,7 @@ enum Repository {
         }
     }
 
-    /// The names in a folder, sorted, without hidden ones.
+    /// Returns the sorted names in a directory, without hidden ones.
     static func list(_ folder: String) -> [String] {
         guard let stream = opendir("\(root)/\(folder)") else { return [] }
         defer { closedir(stream) }
@@ -52,7 +52,7 @@ enum Repository {
         return names.sorted()
     }
 
-    /// A file's text; nil if it is a folder or not there.
+    /// Returns a file's text; nil if it is a directory or missing.
     static func read(_ path: String) -> String? {
         let file = open("\(root)/\(path)", O_RDONLY)
         guard file >= 0 else { return nil }
@@ -75,11 +75,11 @@ func expectNone(_ violations: [String], sourceLocation: SourceLocation = #_sourc
 }
 
 extension StringProtocol {
-    /// How many blanks it begins with.
+    /// The number of leading spaces.
     var indentation: Int { prefix { $0 == " " }.count }
-    /// Without the blanks that it begins with.
+    /// The line without leading spaces.
     var unindented: String { String(drop { $0 == " " }) }
-    /// The line without what stands in string literals and behind `//`.
+    /// The line without the contents of string literals and `//` comments.
     var code: String {
         var result = ""
         var isQuoted = false

@@ -46,7 +46,7 @@ import WAL
         try store.prune()
         #expect(try store.list().map(\.position) == [position(200), position(30)])
         #expect(try read(30, in: store) == bytes(30))
-        // One that is being read may go, but is read to the end.
+        // A checkpoint that is removed while open can still be read to the end.
         #expect(try open.read(at: 2990, count: 100) == bytes(10).suffix(10))
         #expect(try open.read(at: 3000, count: 100) == [])
         #expect(try open.read(at: -1, count: 100) == [])
@@ -110,7 +110,7 @@ import WAL
                     let number = Int(checkpoint.position.index.rawValue)
                     #expect(try read(number, in: next) == bytes(number))
                 }
-                // Whatever was cut: the two newest finished ones are there.
+                // Wherever the crash occurred, the two newest finished checkpoints exist.
                 if finished > 1 { #expect(found.contains { $0.position == position(finished - 1) }) }
             }
         }

@@ -4,9 +4,9 @@ import Simulator
 import Testing
 import WAL
 
-/// The process dies at every operation on the disk, and the power with it.
+/// Simulates a power failure at every disk operation.
 @Suite struct CrashTests {
-    /// Appends, a truncation across segments, roll-overs, a huge entry, spares, cuts and a reset.
+    /// Appends, a truncation across segments, roll-overs, a huge entry, spares, compactions and a reset.
     static let steps: [Step] = {
         var steps: [Step] = []
         func state(_ term: Int, _ vote: Int?, _ commit: Int) -> HardState {
@@ -62,7 +62,7 @@ import WAL
             disk.die(after: operation)
             var tracker = Tracker()
             #expect(throws: WALError.self) { try run(disk, &tracker) }
-            // The process is killed; when the next one has read the log, the power goes.
+            // The process is killed, and the power fails after the next process has read the log.
             var random = SeededGenerator(seed: 1)
             disk.crash(using: &random, power: false)
             let first = try openLog(disk)

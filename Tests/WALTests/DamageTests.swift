@@ -4,7 +4,7 @@ import Simulator
 import Testing
 import WAL
 
-/// Torn, corrupt and absent are three answers.
+/// Recovery must distinguish torn, corrupt and missing data.
 @Suite struct DamageTests {
     static let path = directory + "/0000000000000001.log"
 
@@ -36,7 +36,7 @@ import WAL
                 let found = try recover(disk)
                 #expect(found.hardState.commit <= found.log.lastIndex)
                 ends.insert(found.log.lastIndex.rawValue)
-                // What is left can be gone on with.
+                // The remaining log can be appended to.
                 guard length % 37 == 0 else { continue }
                 let disk = disk.copy()
                 var wal = try openLog(disk)
@@ -86,7 +86,7 @@ import WAL
         var wal = try openLog(disk)
         try wal.append(hardState: HardState(term: Term(1), commit: index(5)))
         try wal.sync()
-        // Take the hard state's sector for a lost entry's: the whole last two batches become rubbish but the state.
+        // Corrupts a sector so that the last two batches are invalid, except for the hard state.
         var bytes = disk.contents(Self.path) ?? []
         bytes[4 * 512 + 60] ^= 1
         disk.put(Self.path, bytes)
@@ -161,8 +161,8 @@ import WAL
         #expect(disk.contents(directory + "/segment.tmp") == nil)
     }
 
-    /// Of a batch that was never acknowledged the first entry is lost, the others reach the disk; the next life
-    /// writes the same entries again, and is torn again. What survived from the first life must not come back.
+    /// An unacknowledged batch loses its first entry, but the others reach the disk. The next process writes
+    /// the same entries and is torn again. Records from the first process must not reappear.
     @Test func `records beyond a cut never come back`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
@@ -174,7 +174,7 @@ import WAL
         for again in [entries(1...1, bytes: 464), entries(1...2, bytes: 464)] {
             disk.put(Self.path, torn)
             var wal = try openLog(disk)
-            #expect(wal.recovered.notes.contains { $0.contains("cut after 0@0") })
+            #expect(wal.recovered.notes.contains { $0.contains("truncated after 0@0") })
             #expect(wal.terms.lastIndex == .zero)
             let started = disk.contents(Self.path) ?? []
             try wal.append(entries: again)
@@ -204,7 +204,7 @@ import WAL
         #expect(throws: WALError.unusable) { try wal.prepareSpare() }
         #expect(throws: WALError.unusable) { try wal.reset(to: LogPosition(index: index(9), term: Term(1))) }
         #expect(throws: WALError.unusable) { try wal.entries(from: index(1), to: index(2)) }
-        // The next process sees the cache, in which the entry stands; the platter hasn't got it.
+        // The next process sees the entry in the page cache, although it is not on the disk.
         var random = SeededGenerator(seed: 1)
         disk.crash(using: &random, power: false)
         let next = try openLog(disk)

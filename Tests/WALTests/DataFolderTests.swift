@@ -21,7 +21,7 @@ import WAL
             #expect(folder.identity == nil)
             try folder.initialise(as: identity, limits: small)
             #expect(folder.identity == identity)
-            expectError("of node n3 already") { try folder.initialise(as: identity, limits: small) }
+            expectError("already belongs to node n3") { try folder.initialise(as: identity, limits: small) }
         }
         let survivor = disk.afterCrash(seed: 1)
         let folder = try DataFolder(disk: survivor, path: "/data")
@@ -47,16 +47,16 @@ import WAL
         try folder.initialise(as: identity, limits: small)
         try folder.verify(cluster: nil, node: nil, nodeName: "n3")
         try folder.verify(cluster: identity.cluster, node: identity.node, nodeName: "n3")
-        expectError("it is of cluster 0000000000c0ffee, and this is 0000000000000007") {
+        expectError("it was created for cluster 0000000000c0ffee, not 0000000000000007") {
             try folder.verify(cluster: ClusterID(7), node: nil, nodeName: nil)
         }
-        expectError("it is of node n3, and this is n1") {
+        expectError("it was created for node n3, not n1") {
             try folder.verify(cluster: nil, node: nil, nodeName: "n1")
         }
-        expectError("it is of node number 3, and this is 1") {
+        expectError("it was created for node number 3, not 1") {
             try folder.verify(cluster: nil, node: NodeID(1), nodeName: "n3")
         }
-        expectError("group 1, and this is 2") {
+        expectError("group 1, not 2") {
             try folder.verify(cluster: nil, node: nil, nodeName: nil, group: GroupID(2))
         }
     }
@@ -99,7 +99,7 @@ import WAL
         for name in ["", "two\nlines", String(repeating: "x", count: 256)] {
             var bad = identity
             bad.nodeName = name
-            expectError("a node's name is one line") { try folder.initialise(as: bad, limits: small) }
+            expectError("a node's name must be one line") { try folder.initialise(as: bad, limits: small) }
         }
     }
 
@@ -165,6 +165,6 @@ import WAL
             try folder.initialise(as: identity, limits: small)
         }
         try DataFolder.raise(to: FormatLevel(900), in: "/data", on: disk)
-        expectError("agreed on level 900") { _ = try DataFolder(disk: disk, path: "/data") }
+        expectError("uses format level 900") { _ = try DataFolder(disk: disk, path: "/data") }
     }
 }

@@ -180,7 +180,7 @@ import WAL
             try wal.cut(below: index(20))
             try wal.reset(to: LogPosition(index: index(50), term: Term(1)))
             _ = try wal.prepareSpare()
-            // Tests that are not optimised forget to end what comes from modules that are.
+            // Unoptimised tests fail to destroy values from optimised modules, so close explicitly.
             wal.close()
         }
         #expect(disk.openFiles == 0)

@@ -36,7 +36,7 @@ func contents(_ wal: borrowing WriteAheadLog<SimulatedDisk>) throws -> [Entry] {
     try wal.entries(from: wal.terms.firstIndex, to: wal.terms.lastIndex.next)
 }
 
-/// What a log should hold.
+/// The expected contents of a log.
 struct Model: Equatable {
     var base = LogPosition.origin
     var entries: [Entry] = []
@@ -55,7 +55,7 @@ struct Model: Equatable {
         return HardState(term: last.term, vote: nil, commit: hardState.commit)
     }
 
-    /// Whether an opened log holds this, beginning no later than after a cut below `cut`.
+    /// Whether an opened log matches this model and was compacted no further than `cut`.
     func matches(_ wal: borrowing WriteAheadLog<SimulatedDisk>, cut: LogIndex) -> Bool {
         let log = wal.recovered.log
         guard log.lastIndex == last.index, wal.recovered.hardState == recoveredState,
@@ -69,7 +69,7 @@ struct Model: Equatable {
     }
 }
 
-/// One thing done to a log.
+/// One operation on a log.
 enum Step {
     case append(HardState?, [Entry])
     case sync
@@ -78,11 +78,11 @@ enum Step {
     case spare
 }
 
-/// Follows a log through its steps and knows what may be found after a crash.
+/// Tracks a log's operations and the states that a crash may leave.
 struct Tracker {
-    /// What the log holds, pending included.
+    /// The log's contents, including pending records.
     var current = Model()
-    /// What it may hold after a crash: the first is durable, each next one has a record more.
+    /// The possible states after a crash. The first is durable, and each later one has one more record.
     var possible = [Model()]
     var cut = LogIndex.zero
 
@@ -117,7 +117,7 @@ struct Tracker {
         }
     }
 
-    /// Demands that the log is one of those possible, and goes on from there.
+    /// Checks that the log is in one of the possible states, and continues from it.
     mutating func expect(_ wal: borrowing WriteAheadLog<SimulatedDisk>, _ context: @autoclosure () -> String)
         -> Bool
     {
@@ -135,7 +135,7 @@ struct Tracker {
     }
 }
 
-/// Opens the log; crashes at each operation of that, too, one after the other, if asked to.
+/// Opens the log. With a seed, it first crashes at each disk operation of the opening in turn.
 func reopen(_ disk: SimulatedDisk, limits: Limits = small, crashing seed: UInt64? = nil) throws
     -> WriteAheadLog<
         SimulatedDisk

@@ -1,7 +1,7 @@
-// Random histories, replicas and clients; what each client is given is judged against the account of all changes.
-// The guarantees are: order, no repeat, no gap, whole revisions, resuming on any replica,
-// bookmarks, exact filters, previous values, nothing below the start, compaction told, bounded memory, nothing left
-// of a stream that is gone.
+// Randomised tests with histories, replicas and clients. Each client's stream is checked against a reference
+// log of all changes. They verify ordering, no duplicates, no gaps, whole revisions, resuming on any replica,
+// bookmarks, exact filters, previous values, no events before the start, compaction errors, bounded memory,
+// and cleanup of closed streams.
 
 import JSON
 import Primitives
@@ -10,26 +10,26 @@ import Testing
 import WatchProtocol
 import Watches
 
-/// One client and all that it knows.
+/// The state of one simulated client.
 private struct Client {
     var request: WatchRequest
     var member: Int
     var token: UInt64
-    /// Given by the watches, not read yet.
+    /// The bytes that were sent but not yet read.
     var socket: [UInt8] = []
-    /// The watches must be told when nothing of it is left.
+    /// Whether the watch table must be notified when the socket buffer drains.
     var reportsDrain = false
     var isGone = false
-    /// Everything up to here was told, or was before the start.
+    /// Everything up to this revision was received, or precedes the start.
     var told: UInt64
-    /// What the parts were told of the revision after it so far.
+    /// The events of the next revision that each range has received so far.
     var inside: [[Fact]]
     var wasSnapshot: [String: String]?
     var isInside = false
 
     var parts: [WatchPart] { request.filter.parts }
 
-    /// Judges one line.
+    /// Verifies one line.
     mutating func judge(_ line: JSONValue, _ account: Account) {
         if let bookmark = line["bookmark"]?.unsigned {
             #expect(!isInside, "a bookmark within a revision")
@@ -93,7 +93,7 @@ private struct Client {
         told = revision
     }
 
-    /// Nothing up to a revision may have been of interest.
+    /// Checks that no skipped revision up to this one matches the filter.
     private func passOver(upTo revision: UInt64, _ account: Account) {
         guard revision > told else { return }
         for skipped in (told + 1)...revision {
@@ -197,7 +197,7 @@ private struct Trial {
         members[member].add(lastToken, request, at: now)
     }
 
-    /// The client goes to another member, behind the last thing that it was told.
+    /// Reconnects the client to another member, resuming after the last revision that it received.
     mutating func resume(_ place: Int) {
         var client = clients[place]
         if !client.isGone { members[client.member].watches.remove(client.token) }
@@ -259,10 +259,10 @@ private struct Trial {
         }
     }
 
-    /// The client takes some bytes and judges the whole lines among them.
+    /// Reads some bytes from the client's socket and verifies the complete lines.
     mutating func read(_ place: Int, _ count: Int) {
         let taken = clients[place].socket.prefix(count)
-        // Only whole lines are taken, which is as good as any other split.
+        // Read only complete lines. Any other split would be equivalent.
         guard let end = taken.lastIndex(of: UInt8(ascii: "\n")) else { return }
         let lines = taken[...end].split(separator: UInt8(ascii: "\n"))
         clients[place].socket.removeFirst(end + 1)
@@ -298,7 +298,7 @@ private struct Trial {
 
     mutating func run() throws {
         for _ in 0..<1500 { try act() }
-        // Everybody comes to the end, and nothing is left out.
+        // Let all clients catch up, and check that nothing is missing.
         for place in clients.indices where clients[place].isGone { resume(place) }
         for member in members.indices { members[member].apply(account.log) }
         for _ in 0..<400 {

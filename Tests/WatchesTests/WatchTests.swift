@@ -1,4 +1,4 @@
-// One property at a time; random worlds are in ModelTests.swift.
+// Tests of single properties. The randomised tests are in ModelTests.swift.
 
 import Foundation
 import JSON
@@ -249,7 +249,7 @@ import WatchProtocol
         }
         #expect(healthy == 500 && stalled <= member.watches.limits.unsent)
         #expect(member.watches.behind == 1 && member.watches.counters.fellBehind == 1)
-        // Then it reads: it goes on where it stopped.
+        // Once the client reads, the stream resumes where it stopped.
         let first = UInt64(stalled / 2100) + 1
         let now = Instant.zero + .seconds(1)
         #expect(awaitsDrain && member.watches.deadline > now)
@@ -324,7 +324,7 @@ import WatchProtocol
         member.step()
         #expect(member.take().revisions(1) == Array(2...11))
         #expect(member.watches.deadline == .zero)
-        // Who comes now begins behind what he has seen, not where the common reader is.
+        // A new stream starts after the current revision, not at the shared reader's position.
         member.add(2, .prefix(""))
         account.put("k", "last")
         member.apply(account.log)

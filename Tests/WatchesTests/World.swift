@@ -1,5 +1,5 @@
-// A small cluster for watches: one log, replicas that apply it at different times, clients with sockets of
-// limited patience, and an account of all changes that is kept in a way of its own.
+// A small simulated cluster for watch tests: one log, replicas that apply it at different times, clients with
+// bounded socket buffers, and an independent reference log of all changes.
 
 import JSON
 import Primitives
@@ -8,23 +8,23 @@ import Testing
 import WatchProtocol
 import Watches
 
-/// What happened to one key.
+/// A change to one key.
 struct Fact: Equatable, CustomStringConvertible {
     var key: String
-    /// nil: the key was deleted.
+    /// Nil if the key was deleted.
     var value: String?
     var createRevision: UInt64 = 0
     var version: UInt64 = 0
-    /// What was there before; nil if nothing was.
+    /// The previous value, or nil if the key did not exist.
     var previous: String?
 
     var description: String { "\(key)=\(value ?? "-") (\(createRevision), \(version), \(previous ?? "-"))" }
 }
 
-/// The log, and what each revision of it changed.
+/// The command log, with the changes of each revision.
 struct Account {
     private(set) var log: [Command] = []
-    /// The changes of each revision from 2 on, in the order of the keys.
+    /// The changes of each revision from 2 on, in key order.
     private(set) var facts: [[Fact]] = []
     private var present: [String: (value: String, create: UInt64, version: UInt64)] = [:]
 
@@ -80,7 +80,7 @@ struct Account {
 
     mutating func compact(_ revision: UInt64) { append(.compact(Revision(revision))) }
 
-    /// What a part of a watch is to be told of a revision.
+    /// Returns the events of a revision that a watched range should receive.
     func expected(_ revision: UInt64, _ part: WatchPart) -> [Fact] {
         guard revision > 1 else { return [] }  // The empty store.
         return facts[Int(revision) - 2].filter { fact in
@@ -89,7 +89,7 @@ struct Account {
         }
     }
 
-    /// The items of a range at a revision.
+    /// Returns the items of a range at a revision.
     func items(_ range: KeyRange, at revision: UInt64) -> [String: String] {
         var items: [String: String] = [:]
         for fact in facts.prefix(Int(revision) - 1).joined() where range.contains(fact.key.utf8) {
@@ -99,7 +99,7 @@ struct Account {
     }
 }
 
-/// One node: a state of the store, and its watches.
+/// One node: a keyspace and its watches.
 struct Member {
     var keyspace: Keyspace
     var watches: WatchTable
@@ -117,7 +117,7 @@ struct Member {
         }
     }
 
-    /// What a node that was far behind does: another one's checkpoint takes the place of its state.
+    /// Replaces the state with another node's checkpoint, as a node that is far behind does.
     mutating func install(_ other: Keyspace) throws {
         var writer = CheckpointWriter(other, cluster: ClusterID(99))
         var reader = CheckpointReader(limits: other.limits)
@@ -135,7 +135,7 @@ struct Member {
             keyspace, at: now, wall: WallTime(milliseconds: now.nanoseconds / 1_000_000), into: &effects)
     }
 
-    /// Steps until there is nothing to do at this moment; all that is given is taken at once.
+    /// Steps until no work remains at this time. Clients read all output immediately.
     mutating func settle(at now: Instant = .zero) -> [WatchEffect] {
         var all: [WatchEffect] = []
         for _ in 0..<100_000 {
@@ -156,7 +156,7 @@ struct Member {
 }
 
 extension WatchRequest {
-    /// A stream of lines with one range.
+    /// Creates a request for an NDJSON stream with one range.
     init(_ range: KeyRange, from start: Start = .now, _ change: (inout WatchPart) -> Void = { _ in }) {
         var part = WatchPart(range: range)
         change(&part)
@@ -173,21 +173,21 @@ extension WatchRequest {
 }
 
 extension [WatchEffect] {
-    /// All that one stream was given.
+    /// Returns all bytes sent to one stream.
     func bytes(_ token: UInt64) -> [UInt8] {
         reduce(into: []) { bytes, effect in
             if case .send(token, let piece) = effect { bytes += piece }
         }
     }
 
-    /// The lines that one stream was given.
+    /// Returns the lines sent to one stream.
     func lines(_ token: UInt64) -> [JSONValue] {
         bytes(token).split(separator: UInt8(ascii: "\n")).map {
             (try? JSONValue(parsing: [UInt8]($0))) ?? .null
         }
     }
 
-    /// The revisions that one stream was given.
+    /// Returns the revisions sent to one stream.
     func revisions(_ token: UInt64) -> [UInt64] { lines(token).compactMap { $0["revision"]?.unsigned } }
 
     var text: String {

@@ -60,7 +60,7 @@ struct BinaryTests {
         var later = header
         later[4] = 5
         #expect(throws: WireError.unknownVersion(5)) { try Envelope(decoding: sealed(later + [0])) }
-        #expect(WireError.unknownVersion(5).description.contains("this node speaks up to 4"))
+        #expect(WireError.unknownVersion(5).description.contains("this node supports up to 4"))
     }
 
     @Test func `a batch says which level its cluster has agreed on`() throws {
@@ -131,8 +131,8 @@ struct BinaryTests {
         #expect(try Envelope(decoding: batch.encode()) == batch)
     }
 
-    /// The form is canonical: what is accepted is what would be written. So nothing of a batch can be
-    /// overlooked.
+    /// The encoding is canonical: any accepted input re-encodes to the same bytes, so no part of a batch is
+    /// ignored.
     @Test(arguments: 0..<8)
     func `whatever is accepted would be written in the same way`(_ seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)

@@ -78,9 +78,9 @@ struct JSONViewTests {
     @Test(arguments: [
         ("not JSON", "{", "not JSON"), ("a list", "[]", "not an object"),
         ("nothing", "{}", "lacks 'cluster'"),
-        ("an unknown member", #"{"cluster": "1", "tern": 3}"#, "no member 'tern'"),
+        ("an unknown member", #"{"cluster": "1", "tern": 3}"#, "unknown member 'tern'"),
         ("a member twice", #"{"cluster": "1", "cluster": "1"}"#, "not JSON"),
-        ("a cluster that is a number", #"{"cluster": 1}"#, "'cluster' is not text"),
+        ("a cluster that is a number", #"{"cluster": 1}"#, "'cluster' is not a string"),
         ("a cluster of 17 digits", #"{"cluster": "11223344556677889"}"#, "not a hexadecimal number"),
     ]) func `a batch that is none is refused with the reason`(
         _ name: String, _ text: String, _ reason: String
@@ -105,12 +105,12 @@ struct JSONViewTests {
             "an entry out of place",
             #"{"type": "append", "term": 3, "commit": 0, "previous": {"index": 0, "term": 0},"#
                 + #""entries": [{"index": 2, "term": 3, "kind": "noop", "payload_b64": ""}]}"#,
-            "where 1 belongs"
+            "where 1 was expected"
         ),
         (
             "an unknown kind of entry",
             #"{"type": "append", "term": 3, "commit": 0, "previous": {"index": 0, "term": 0},"#
-                + #""entries": [{"term": 3, "kind": "nope", "payload_b64": ""}]}"#, "'kind' is one of"
+                + #""entries": [{"term": 3, "kind": "nope", "payload_b64": ""}]}"#, "'kind' must be noop"
         ),
         (
             "a configuration that is none",
@@ -122,7 +122,7 @@ struct JSONViewTests {
             "a trace of no command",
             #"{"type": "forward", "term": 3, "commands": [""], "traces": [{"command": 1,"#
                 + #""traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}]}"#,
-            "name commands that are there"
+            "must refer to existing commands"
         ),
         (
             "a trace that is none",

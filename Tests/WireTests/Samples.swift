@@ -4,7 +4,7 @@ import Replication
 
 @testable import Wire
 
-/// A message, what it is about, and the bytes it has always had. Written by hand from the format's description.
+/// A message, its description and its golden bytes, written by hand from the format's specification.
 struct Sample: CustomStringConvertible, Sendable {
     let description: String
     let message: PeerMessage
@@ -155,7 +155,7 @@ func trace(isSampled: Bool = true, state: String = "") -> TraceContext {
     return trace
 }
 
-/// Its ids as they are written.
+/// The encoded IDs of that trace.
 let traceBytes = "a64db377352ff94b 36470e0e9d92cea3 b702a90baa67f000"
 
 /// A batch with these messages.
@@ -169,14 +169,14 @@ func envelope(_ messages: [PeerMessage]) -> Envelope {
 /// The header that ``envelope(_:)`` has, up to the number of messages.
 let header = hex("50524c59 0200 8877665544332211 01 01 02 edfe000000000000 ac02 00")
 
-/// Bytes with a checksum that fits.
+/// Returns the bytes followed by their checksum.
 func sealed(_ bytes: [UInt8]) -> [UInt8] {
     var writer = ByteWriter(continuing: bytes)
     writer.fixed(CRC32C.checksum(bytes))
     return writer.take()
 }
 
-/// Bytes written as hexadecimal digits; blanks don't count.
+/// Parses hexadecimal digits, ignoring spaces.
 func hex(_ text: String) -> [UInt8] {
     let digits: [Int] = text.compactMap(\.hexDigitValue)
     return stride(from: 0, to: digits.count, by: 2).map { (place: Int) -> UInt8 in

@@ -12,7 +12,7 @@ private typealias Outcome = HistoryOperation.Outcome
 
 private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
-/// What is recorded of an answer with this status, body and fields.
+/// Returns the outcome recorded for a response with this status, body and header fields.
 private func judge(
     _ action: Action, _ status: Int, _ body: String = "", _ fields: (name: String, value: String)...
 ) -> Outcome {
@@ -96,7 +96,7 @@ private func judge(
         }
         #expect(judge(Self.put, 400, #"{"code":"bad_key","applied":"no"}"#) == .failed("bad_key"))
         #expect(judge(Self.put, 307, "") == .unknown("status 307"))
-        // Codes of the store's decisions that do not fit what was asked are not taken for decisions.
+        // A store error code that does not fit the request is not treated as the store's decision.
         #expect(
             judge(Self.put, 412, #"{"code":"precondition_failed","applied":"no"}"#)
                 == .failed("precondition_failed"))
@@ -109,7 +109,7 @@ private func judge(
                 Issue.record("\(body) was understood")
                 continue
             }
-            #expect(reason.contains("makes no sense"))
+            #expect(reason.contains("invalid response"))
         }
         guard case .unknown = judge(Self.get, 200, "v", ("etag", "\"5\"")) else {
             Issue.record("a value without its revisions was understood")
@@ -169,7 +169,7 @@ private func judge(
             case .deleteRange, .batch, .transaction: key = "odd"
             }
             counts[key, default: 0] += 1
-            // As if the cluster had answered every read.
+            // Pretend that the cluster responded to every read.
             if case .get(_, .linearizable) = action {
                 client.learn(action, .ok(.found(.init(revision: Revision(UInt64(number) + 2)))))
             }

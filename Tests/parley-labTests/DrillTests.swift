@@ -17,7 +17,7 @@ import Testing
 
     @Test func `the longest time without an answer counts from the last one before it`() {
         #expect(gap([10, 900, 950, 2_000, 2_100, 2_900], from: 1_000).milliseconds == 1_050)
-        // What was slow before the cluster was disturbed says nothing about that.
+        // Gaps before the fault do not count.
         #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000).milliseconds == 900)
         #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000, undone: 1_200).isOver)
     }
@@ -27,7 +27,7 @@ import Testing
         #expect(!gap([50, 90, 99]).isOver)
         #expect(gap([]).milliseconds == 2_900)
         #expect(!gap([]).isOver)
-        // After the end nobody measures, and right before it nobody can tell.
+        // Responses after the end do not count, and a fault undone just before the end is inconclusive.
         #expect(!gap([50, 90, 99, 3_500]).isOver)
         #expect(gap([50, 90, 99], undone: 2_900).isOver)
     }

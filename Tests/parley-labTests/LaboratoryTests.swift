@@ -6,7 +6,7 @@ import Testing
 @testable import parley_lab
 
 @Suite struct LaboratoryTests {
-    /// `parley` knows the options without the simulator: what it takes must be what there is.
+    /// `parley` declares the options without linking the simulator, so the two lists must match.
     @Test func `names on the command line are those of the simulator`() {
         #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + ["lifecycle"])
         #expect(OrderName.allCases.map(\.rawValue) == SmallScope.Order.allCases.map(\.rawValue))
