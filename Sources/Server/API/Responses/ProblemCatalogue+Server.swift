@@ -12,7 +12,7 @@ extension ProblemCode {
                 "This version recognises the method, parameter or header but does not support it. It "
                 + "is rejected because ignoring it would change the meaning of the request.",
             remedy: "Remove it if the request does not need it.",
-            example: "curl -X PUT '$P/kv/a?ttl=30s' -d 1"),
+            example: "curl '$P/kv/a?as_of=1'"),
         entry(
             .noLeader, "no_leader", 503, "No leader", retry: .safe,
             cause: "No leader was found in time. If the node lacks a quorum, its /readyz reports that.",

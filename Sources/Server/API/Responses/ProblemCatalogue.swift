@@ -156,5 +156,88 @@ extension ProblemCode {
                 + "or did not confirm a revocation in time. It owns no partitions.",
             remedy: "Stop all work on its partitions, then join: curl -X POST '$P/groups/g/join?worker=w1'",
             example: "curl -X POST '$P/groups/g/sync?worker=stranger&generation=1'"),
+        entry(
+            .memberFenced, "member_fenced", 409, "Member fenced",
+            cause: "Another process has joined the group under this member's name, and has new tokens.",
+            remedy: "Stop all work and do not join again. Give each process a unique name.",
+            example: "curl '$P/groups/g/assignment?worker=w1&lease=l-old'"),
+        entry(
+            .participantNotFound, "participant_not_found", 404, "Participant not found",
+            cause: "No node or registered participant has that name. The participant's lease may have "
+                + "ended.",
+            remedy: "Register it: curl -X PUT '$P/participants/a?ttl=30s'",
+            example: "curl $P/inbox/nobody"),
+        entry(
+            .barrierNotFound, "barrier_not_found", 404, "Barrier not found",
+            cause: "No barrier has that name: it never existed, was deleted or has expired.",
+            remedy: "Create it with PUT, or pass parties= when arriving.",
+            example: "curl -X POST '$P/barriers/absent/arrive?member=w1'"),
+        entry(
+            .lockNotFound, "lock_not_found", 404, "Lock not found",
+            cause: "The lock has no holder and no waiters, so there is nothing to break.",
+            remedy: "List the held locks with /locks. Locks need not be created; just acquire one.",
+            example: "curl -X DELETE $P/locks/free"),
+        entry(
+            .semaphoreNotFound, "semaphore_not_found", 404, "Semaphore not found",
+            cause: "No semaphore has that name: it was never created, or was deleted.",
+            remedy: "Create it with PUT /semaphores/{name}?permits=5.",
+            example: "curl -X POST $P/semaphores/none/acquire"),
+        entry(
+            .noLeaderElected, "no_leader_elected", 404, "No leader elected",
+            cause: "The election currently has no leader.",
+            remedy: "Campaign, or try again later.", example: "curl $P/elections/none"),
+        entry(
+            .memberNotFound, "member_not_found", 404, "Member not found",
+            cause: "No member of the cluster has that name.", remedy: "List the members with /members.",
+            example: "curl $P/members/nobody"),
+        entry(
+            .faultNotFound, "fault_not_found", 404, "Fault not found",
+            cause: "This node has no fault with that id: it has expired, was removed or never existed.",
+            remedy: "List the faults with /faults. DELETE /faults removes all of them on every node.",
+            example: "curl -X DELETE $P/faults/n1-1"),
+        entry(
+            .snapshotNotFound, "snapshot_not_found", 404, "Snapshot not found",
+            cause: "This node has no snapshot with that name. Each node keeps only its own two newest.",
+            remedy: "List them with GET /snapshots. GET /snapshots/latest creates one if necessary.",
+            example: "curl $P/snapshots/1-1"),
+        entry(
+            .eventNotFound, "event_not_found", 404, "Event not found",
+            cause:
+                "This node has no event with that id: it has not arrived yet, has expired, or never existed.",
+            remedy: "List the events with /events, or query the node that published it.",
+            example: "curl $P/events/1-18f2a-7"),
+        entry(
+            .messageNotFound, "message_not_found", 404, "Message not found",
+            cause: "This node did not send a message with that id, or no longer has its record. In a "
+                + "step: the message is not in the inbox.",
+            remedy: "Query the node that accepted the message, which Parley-Node in its response names. "
+                + "GET /inbox/{participant} lists an inbox.",
+            example: "curl $P/messages/01JDABCDEFGHJKMNPQRSTVWXYZ"),
+        entry(
+            .userNotFound, "user_not_found", 404, "User not found", cause: "No user has that name.",
+            remedy: "List the users with /auth/users.", example: "curl $P/auth/users/nobody"),
+        entry(
+            .roleNotFound, "role_not_found", 404, "Role not found", cause: "No role has that name.",
+            remedy: "List the roles with /auth/roles, or create it with PUT /auth/roles/{role}.",
+            example: "curl $P/auth/roles/none"),
+        entry(
+            .tokenNotFound, "token_not_found", 404, "Token not found",
+            cause: "No token has that id, or it has expired, was revoked or belongs to another user.",
+            remedy: "List the tokens with /auth/tokens.", example: "curl $P/auth/tokens/none"),
+        entry(
+            .noSuchRoute, "no_such_route", 404, "No such route",
+            cause:
+                "No route matches the path. Paths are not normalised: dots and repeated slashes are "
+                + "kept.",
+            remedy: "See / for examples and /openapi.json for all paths.", example: "curl $P/keys"),
+        entry(
+            .methodNotAllowed, "method_not_allowed", 405, "Method not allowed",
+            cause: "The path exists, but not for that method.", remedy: "The Allow header lists the methods.",
+            example: "curl -X POST $P/health"),
+        entry(
+            .requestTimeout, "request_timeout", 408, "Request timeout", retry: .safe,
+            cause: "The complete request did not arrive in time, so it was not processed.",
+            remedy: "Send it again on a new connection.",
+            example: "(a client that stalls in the middle of a request)"),
     ]
 }
