@@ -130,7 +130,7 @@ final class BackupCoordinator: LoopComponent {
             if clock.hasGap { (clock.hasGap, clock.changesFailure) = (false, nil) }
         case .finished(let base, let retentionFailure, let untagged):
             let destination = clock.plan.place
-            if clock.copyFailure != nil { report(.notice("a backup was written to \(destination) again")) }
+            if clock.copyFailure != nil { report(.notice("backups to \(destination) are succeeding again")) }
             if let retentionFailure, clock.retentionFailure == nil {
                 report(.warning("expired backups in \(destination) can't be deleted: \(retentionFailure)"))
             }

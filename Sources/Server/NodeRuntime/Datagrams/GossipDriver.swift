@@ -110,7 +110,10 @@ extension Roster {
         case .probeFailed(_, let helpers, let nacks):
             let helperNames = helpers.isEmpty ? "no other node" : names(helpers)
             return
-                "it did not answer; asked to try, too: \(helperNames), of whom \(nacks) had no answer either"
+                """
+                it did not respond to a probe; indirect probes through: \(helperNames), of which \(nacks) \
+                reported no response
+                """
         case .rumour(let from, let source):
             return "reported by \(name(of: from)), originally by \(name(of: source))"
         case .refuted(let from): return "it refuted the suspicion, as reported by \(name(of: from))"

@@ -79,7 +79,8 @@ final class RateLimitEnforcer: EnvironmentAccess {
         _ handle: RequestHandle, _ exceeded: Excess, _ consumer: Consumer, _ traits: RequestTraits
     ) {
         var problem = Problem(
-            .rateLimited, "\(consumer.name) may use each node up to \(exceeded.limit): \(exceeded.most)"
+            .rateLimited,
+            "rate limit exceeded for \(consumer.name) on this node (\(exceeded.limit): \(exceeded.most))"
         )
         .with("limit", .text(exceeded.limit)).with("most", .number(UInt64(exceeded.most)))
         problem.retryAfter = exceeded.pause

@@ -240,8 +240,9 @@ final class ResourceLimitEnforcer: LoopComponent {
             let used = usage.used
             report(
                 .warning(
-                    "memory runs out: \(mebibytes(used)) of \(mebibytes(usage.budget.limit)) are in use; "
-                        + "from \(mebibytes(usage.budget.full)) on writes that need room are refused"))
+                    "memory is running low: \(mebibytes(used)) of "
+                        + "\(mebibytes(usage.budget.limit)) are in use; at "
+                        + "\(mebibytes(usage.budget.full)), writes that add data are rejected"))
         }
     }
 }
