@@ -136,9 +136,13 @@ final class HoldManager: LoopComponent {
         deadline = table.nextDue()
         let line = responder.nativeAPI.holdLine(
             lease: lease.id, renewedAt: wall, remaining: (hold.isSafeUntil - now).milliseconds)
-        if !transport.write(handle, line) {
-            end(handle, .overloaded, "the client is not reading the stream")
-        }
+        write(line, to: handle)
+    }
+
+    private func write(_ line: [UInt8], to handle: RequestHandle) {
+        // If the connection has closed, the hold must stay until the close hook releases it.
+        guard !transport.write(handle, line), transport.isWaiting(handle) else { return }
+        end(handle, .overloaded, "the client is not reading the stream")
     }
 
     private func check(_ handle: RequestHandle, _ hold: Hold) {
@@ -225,9 +229,7 @@ final class HoldManager: LoopComponent {
         member.generation = assignment.generation
         hold.member = member
         table[handle] = hold
-        if !transport.write(handle, responder.nativeAPI.assignmentLine(assignment)) {
-            end(handle, .overloaded, "the client is not reading the stream")
-        }
+        write(responder.nativeAPI.assignmentLine(assignment), to: handle)
     }
 }
 
