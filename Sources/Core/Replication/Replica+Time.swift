@@ -2,7 +2,7 @@ import Consensus
 public import Primitives
 import Store
 
-// The log's time follows the leader's clock forward and stands still while that clock is behind. Without
+// The log's time follows the leader's clock forward and is paused while that clock is behind. Without
 // correction, a clock that was briefly ahead would delay everything scheduled by wall-clock time until real
 // time caught up.
 

@@ -21,7 +21,7 @@ struct Dev: ParsableCommand {
     @Option(help: ArgumentHelp("The first node's port; the others use the next ports.", valueName: "port"))
     var port = 7071
 
-    @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "folder"))
+    @Option(help: ArgumentHelp("The directory for the nodes' data and logs.", valueName: "directory"))
     var dataDir = ".parley-dev"
 
     @Flag(help: "Restart a node one second after it dies.")

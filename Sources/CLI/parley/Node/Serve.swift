@@ -67,7 +67,7 @@ struct Serve: ParsableCommand, LogsWarnings {
         @Option(
             help: ArgumentHelp(
                 "The directory for this node's log and snapshots; created if it is missing.",
-                valueName: "folder"))
+                valueName: "directory"))
         var dataDir: String?
 
         @Option(
