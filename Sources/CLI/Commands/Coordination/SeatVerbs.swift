@@ -286,7 +286,7 @@ struct ShowSeats<Parent: SeatVerb>: ParsableCommand {
     @OptionGroup(title: "Connection") var connection: ClientOptions
     func run() throws {
         if let name { return try show(Call("GET", Call.path(Parent.kind.path, name)), connection) }
-        try list(Call("GET", Verb.kind.path), as: Parent.table, output, connection)
+        try list(Call("GET", Parent.kind.path), as: Parent.table, output, connection)
     }
 }
 

@@ -32,8 +32,8 @@ final class FaultInjector: LoopComponent {
         scheduler.on(.idle) { [self] in pauseIfRequested() }
     }
 
-    /// Returns whether a batch should be sent now. Otherwise it is delayed, or dropped without the receiver
-    /// or this node's consensus being told.
+    /// Returns whether a batch should be sent now. Otherwise it is delayed, or dropped without notice to the
+    /// receiver or to this node's Raft.
     func allowsSending(_ envelope: Envelope, transmit: (Envelope) -> Void) -> Bool {
         let bytes = envelope.messages.reduce(64) { $0 + $1.encodedSizeHint }
         let verdict = control.table.decide(from: roster.own, to: envelope.to, bytes: bytes, at: now)
